@@ -13,7 +13,7 @@ export interface BenchOptions {
   readonly repeat: number
   /** The file for the samples as JSON; null for none. */
   readonly json: string | null
-  /** The file for the comparison with the first other broker as a Markdown table; null for none. */
+  /** The file for the comparison with the other brokers as a Markdown table; null for none. */
   readonly markdown: string | null
   /** How much history a full run reads, in GB; null for the plan's default. */
   readonly historyGigabytes: number | null
@@ -37,7 +37,7 @@ export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--onl
   --only REGEX     runs only rows whose name matches (see --list)
   --repeat N       how often each row runs, alternating with the others (default 3)
   --json FILE      writes all samples to this file
-  --markdown FILE  writes the comparison with another broker as the table of packages/bench/results.md
+  --markdown FILE  writes the comparison with other brokers as the table of packages/bench/results.md
   --data DIR       directory for the brokers' data; its disk is measured
   --history-gb N   how much history a full run reads (default 10)
   --list           prints the rows' names

@@ -61,7 +61,10 @@ export function summariesOf(
   return new Map([...groups].map(([name, values]) => [name, summarize(values.map(({ value }) => value))]))
 }
 
-/** Null if one of the two has no sample, or if a ratio has no meaning. */
+/**
+ * Null if one of the two has no sample, or if a ratio has no meaning. Beside an earlier version it is enough that the best run is not
+ * worse than the worst run of that version.
+ */
 export function judge({ name, required, summaries }: FigureLine, peer: ContestantName): Verdict | null {
   const [ours, theirs] = [summaries.get('ottla')?.median, summaries.get(peer)?.median]
   if (ours === undefined || theirs === undefined) return null
@@ -69,7 +72,10 @@ export function judge({ name, required, summaries }: FigureLine, peer: Contestan
   const ratio = costs ? theirs / ours : ours / theirs
   // A cost of 0 is infinitely better. A rate of 0 means that nothing was measured.
   if (Number.isNaN(ratio) || (!costs && ratio === Number.POSITIVE_INFINITY)) return null
-  return { ratio, isMet: required === null ? null : ratio >= required }
+  if (required === null) return { ratio, isMet: null }
+  if (peer !== 'earlier') return { ratio, isMet: ratio >= required }
+  const [now, before] = [summaries.get('ottla')!, summaries.get(peer)!]
+  return { ratio, isMet: costs ? now.min <= before.max : now.max >= before.min }
 }
 
 export function isCost(figureName: string): boolean {

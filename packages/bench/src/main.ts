@@ -78,8 +78,8 @@ function publish(report: Report, { json, markdown, against }: BenchOptions): voi
   const tables = renderGrowth(report.results) + renderRace(report.results)
   streams.write(`\n${renderReport({ ...report, results: others })}\n${tables}`)
   if (json !== null) ports.disk.replaceFile(json, Buffer.from(`${JSON.stringify(reportData(report), null, 2)}\n`))
-  if (markdown !== null && against[0] !== undefined) {
-    ports.disk.replaceFile(markdown, Buffer.from(renderMarkdown(report.results, against[0])))
+  if (markdown !== null && against.length > 0) {
+    ports.disk.replaceFile(markdown, Buffer.from(renderMarkdown(report.results, against)))
   }
 }
 

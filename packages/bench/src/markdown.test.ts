@@ -17,7 +17,7 @@ test('a row has its figures below each other, what broker and memory cost, and i
     sampleOf('kafka', { 'MB/s': 21, 'p99 ms': 15, 'max ms': 16 }, { brokerCpuPerGigabyte: 3, residentBytes: 900e6 }),
   ]
   assert.deepEqual(
-    renderMarkdown([{ row, samples, failures: [], skipped: null }], 'kafka')
+    renderMarkdown([{ row, samples, failures: [], skipped: null }], ['kafka'])
       .trimEnd()
       .split('\n'),
     [
@@ -31,5 +31,18 @@ test('a row has its figures below each other, what broker and memory cost, and i
 
 test('a row that only one broker ran is left out', () => {
   const samples = [sampleOf('ottla', { 'MB/s': 300 })]
-  assert.equal(renderMarkdown([{ row, samples, failures: [], skipped: null }], 'kafka').split('\n').length, 3)
+  assert.equal(renderMarkdown([{ row, samples, failures: [], skipped: null }], ['kafka']).split('\n').length, 3)
+})
+
+test('beside an earlier version a figure is bold only if all runs are worse than all runs of that version', () => {
+  const samples = [
+    sampleOf('ottla', { 'MB/s': 90, 'p99 ms': 12 }),
+    sampleOf('ottla', { 'MB/s': 110, 'p99 ms': 12 }),
+    sampleOf('earlier', { 'MB/s': 105, 'p99 ms': 6 }),
+  ]
+  const table = renderMarkdown([{ row, samples, failures: [], skipped: null }], ['earlier', 'kafka'])
+  assert.deepEqual(table.trimEnd().split('\n').slice(2), [
+    '| write (synced) | MB/s | 100 (20 %) | 105 | 0.95 | – |  |  |  |',
+    '|  | p99 ms | 12 | 6 | **0.50** | – |  |  |  |',
+  ])
 })

@@ -1,4 +1,4 @@
-/** The comparison with one other broker as a Markdown table, for packages/bench/results.md. */
+/** The comparison with other brokers as a Markdown table, for packages/bench/results.md. */
 import { type FigureLine, figureLines, judge } from './comparison.ts'
 import type { ContestantName } from './contestants/contestant.ts'
 import { numberText } from './report.ts'
@@ -11,37 +11,44 @@ const RESIDENT = 'resident MB'
 /** Ratios from here on need no decimals. */
 const WHOLE_RATIO_FROM = 10
 
-/** Leaves out rows that were not measured with both brokers, and figures that only explain others. */
-export function renderMarkdown(results: readonly RowResult[], peer: ContestantName): string {
-  const headings = ['workload', 'figure', 'Ottla', peer, '×', 'CPU s/GB or M', 'resident MB']
-  const rows = results.flatMap((result) => rowLines(result, peer))
+/** Leaves out rows that only one broker ran, and figures that only explain others. */
+export function renderMarkdown(results: readonly RowResult[], peers: readonly ContestantName[]): string {
+  const headings = [
+    'workload',
+    'figure',
+    'Ottla',
+    ...peers.flatMap((peer) => [peer, '×']),
+    'CPU s/GB or M',
+    'resident MB',
+  ]
+  const rows = results.flatMap((result) => rowLines(result, peers))
   return [headings, headings.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
 }
 
-function rowLines({ row, samples }: RowResult, peer: ContestantName): string[][] {
-  const lines = figureLines({ row, samples }).filter(({ summaries }) => summaries.has('ottla') && summaries.has(peer))
-  const both = (line: FigureLine | undefined): string =>
-    line === undefined ? '' : `${medianText(line, 'ottla')}, ${medianText(line, peer)}`
-  const cpu = both(lines.find(({ name }) => CPU.test(name)))
-  const resident = both(lines.find(({ name }) => name === RESIDENT))
+function rowLines({ row, samples }: RowResult, peers: readonly ContestantName[]): string[][] {
+  const lines = figureLines({ row, samples }).filter(({ summaries }) => summaries.has('ottla') && summaries.size > 1)
+  const ofAll = (line: FigureLine | undefined): string =>
+    line === undefined ? '' : ['ottla' as const, ...peers].map((name) => medianText(line, name)).join(', ')
+  const cpu = ofAll(lines.find(({ name }) => CPU.test(name)))
+  const resident = ofAll(lines.find(({ name }) => name === RESIDENT))
   const own = lines.filter(({ name, required }) => required !== null && name !== RESIDENT)
   return own.map((line, index) => [
     index === 0 ? rowTitle(row) : '',
     line.name,
     summaryText(line, 'ottla'),
-    summaryText(line, peer),
-    verdictText(line, peer),
+    ...peers.flatMap((peer) => [summaryText(line, peer), verdictText(line, peer)]),
     ...(index === 0 ? [cpu, resident] : ['', '']),
   ])
 }
 
 function medianText({ summaries }: FigureLine, name: ContestantName): string {
-  return numberText(summaries.get(name)!.median)
+  const summary = summaries.get(name)
+  return summary === undefined ? '–' : numberText(summary.median)
 }
 
 /** The median of several runs comes with the distance between the lowest and the highest. */
 function summaryText(line: FigureLine, name: ContestantName): string {
-  const { spread } = line.summaries.get(name)!
+  const spread = line.summaries.get(name)?.spread ?? 0
   return spread === 0 ? medianText(line, name) : `${medianText(line, name)} (${Math.round(spread * 100)} %)`
 }
 
@@ -51,5 +58,6 @@ function verdictText(line: FigureLine, peer: ContestantName): string {
   if (verdict === null) return ''
   const { ratio, isMet } = verdict
   const text = Number.isFinite(ratio) ? ratio.toFixed(ratio < WHOLE_RATIO_FROM ? 2 : 0) : '∞'
-  return isMet === false ? `**${text}** of ${line.required}` : text
+  if (isMet !== false) return text
+  return peer === 'earlier' ? `**${text}**` : `**${text}** of ${line.required}`
 }

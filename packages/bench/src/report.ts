@@ -139,7 +139,7 @@ function verdictColumns(peer: ContestantName, required: Column): Column[] {
       isText: false,
       cell: (line) => textOr(judge(line, peer)?.ratio, ratioText),
     },
-    required,
+    ...(peer === 'earlier' ? [] : [required]),
     { heading: '', isText: true, cell: (line) => metText(judge(line, peer)?.isMet ?? null) },
   ]
 }

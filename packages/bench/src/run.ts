@@ -59,7 +59,7 @@ async function takeTurn(
   const { arena, repeat, progress, signal } = options
   if (result.skipped !== null) return
   const { contestant, repetition } = turn
-  const title = `${repetition}/${repeat}  ${contestant.name.padEnd(6)} ${rowTitle(row)}`
+  const title = `${repetition}/${repeat}  ${contestant.name.padEnd(7)} ${rowTitle(row)}`
   try {
     signal.throwIfAborted()
     if (!hasBroker) arena.stopAll()

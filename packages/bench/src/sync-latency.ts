@@ -3,13 +3,14 @@
  * takes for a sync. Each request has a record of 100 bytes for each partition.
  *
  *   scripts/node26 packages/bench/src/sync-latency.ts [--partitions 1,10,100,1000,10000] [--sync-ms 0,2,10] [--rate 10] [--seconds 10]
- *                                                     [--brokers ottla,journal,kafka-synced,kafka] [--single RATE]
+ *                                                     [--brokers ottla,no-journal,kafka-synced,kafka] [--single RATE]
  *                                                     [--replicas 1] [--data DIR]
  *
  * | broker         | what it is                                                                            |
  * | -------------- | ------------------------------------------------------------------------------------- |
- * | `ottla`        | Ottla with log.journal=false                                                          |
- * | `journal`      | Ottla with log.journal=true                                                           |
+ * | `ottla`        | Ottla as it comes                                                                     |
+ * | `no-journal`   | Ottla with log.journal=false                                                          |
+ * | `earlier`      | the version of Ottla whose command is in OTTLA_EARLIER. Measured only if it is named  |
  * | `kafka-synced` | Apache Kafka with flush.messages=1, which syncs before it answers, as Ottla does      |
  * | `kafka`        | Apache Kafka as it comes. It answers without a sync, so only one sync time is measured |
  *
@@ -39,8 +40,8 @@ import { isRetriable, withRetries } from '@ottla/client/retry.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { ApacheKafka } from '../../../interop/apache-kafka.ts'
 import { BrokerProcess } from '../../../interop/broker-process.ts'
-import { OTTLA } from '../../../interop/processes.ts'
 import { CommandError, numberOf, runCommand, runGenerator } from './child.ts'
+import { commandOf } from './contestants/ottla.ts'
 import { produceErrorAt, produceFrame, produceToEachFrame } from './frames.ts'
 import { buildGenerators, type Generators, programOf } from './generators.ts'
 import { loadDirectory } from './paths.ts'
@@ -72,8 +73,12 @@ interface LiveBroker extends AsyncDisposable {
 type Wrapper = Readonly<Record<string, string>>
 
 const BROKERS = {
-  ottla: { start: (slowness: Wrapper) => startOttla('false', slowness), configs: {} },
-  journal: { start: (slowness: Wrapper) => startOttla('true', slowness), configs: {} },
+  ottla: { start: (slowness: Wrapper) => startOttla('ottla', slowness), configs: {} },
+  'no-journal': {
+    start: (slowness: Wrapper) => startOttla('ottla', slowness, ['--set', 'log.journal=false']),
+    configs: {},
+  },
+  earlier: { start: (slowness: Wrapper) => startOttla('earlier', slowness), configs: {} },
   'kafka-synced': { start: startKafka, configs: { 'flush.messages': '1' } },
   kafka: { start: startKafka, configs: {} },
 } as const
@@ -87,7 +92,7 @@ const { values } = parseArgs({
     single: { type: 'string' },
     replicas: { type: 'string', default: '1' },
     seconds: { type: 'string', default: '10' },
-    brokers: { type: 'string', default: Object.keys(BROKERS).join(',') },
+    brokers: { type: 'string', default: 'ottla,no-journal,kafka-synced,kafka' },
     data: { type: 'string', default: tmpdir() },
   },
 })
@@ -252,11 +257,15 @@ function milliseconds(value: number): string {
   return value.toFixed(1).padStart(9)
 }
 
-async function startOttla(journal: string, slowness: Wrapper): Promise<LiveBroker> {
+async function startOttla(
+  version: 'ottla' | 'earlier',
+  slowness: Wrapper,
+  settings: string[] = [],
+): Promise<LiveBroker> {
   const variables = Object.entries(slowness).map(([name, value]) => `${name}=${value}`)
   const wrapper = variables.length > 0 ? ['env', ...variables] : []
-  const args = ['--brokers', `${replicas.length}`, '--set', `log.journal=${journal}`, '--log-level', 'warn']
-  const broker = await BrokerProcess.start({ dataDir, wrapper, ottla: OTTLA, args })
+  const args = ['--brokers', `${replicas.length}`, ...settings, '--log-level', 'warn']
+  const broker = await BrokerProcess.start({ dataDir, wrapper, ottla: commandOf(version), args })
   return { bootstrap: broker.bootstrap.split(',')[0]!, [Symbol.asyncDispose]: () => broker[Symbol.asyncDispose]() }
 }
 

@@ -1,12 +1,16 @@
 /** All brokers that can be measured. Add a new one here. Rows that do not fit it name the contestants that they are for. */
 import type { Contestant, ContestantName } from './contestant.ts'
 import { KAFKA } from './kafka.ts'
-import { OTTLA } from './ottla.ts'
+import { EARLIER, OTTLA } from './ottla.ts'
 
-export const CONTESTANTS: Readonly<Record<ContestantName, Contestant>> = { ottla: OTTLA, kafka: KAFKA }
+export const CONTESTANTS: Readonly<Record<ContestantName, Contestant>> = {
+  ottla: OTTLA,
+  earlier: EARLIER,
+  kafka: KAFKA,
+}
 
 /** The brokers that Ottla can be compared with. */
-export const PEERS: readonly ContestantName[] = ['kafka']
+export const PEERS: readonly ContestantName[] = ['kafka', 'earlier']
 
 export function isPeer(name: string): name is ContestantName {
   return (PEERS as readonly string[]).includes(name)

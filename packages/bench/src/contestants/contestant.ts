@@ -5,7 +5,8 @@
 import type { LoopReading } from '../loop-delay.ts'
 import type { BenchPorts, Durability } from '../row.ts'
 
-export type ContestantName = 'ottla' | 'kafka'
+/** `earlier`: another version of Ottla. */
+export type ContestantName = 'ottla' | 'earlier' | 'kafka'
 
 export interface Contestant {
   readonly name: ContestantName

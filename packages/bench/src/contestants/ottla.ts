@@ -5,9 +5,11 @@ import { BrokerProcess } from '../../../../interop/broker-process.ts'
 import { OTTLA as COMMAND } from '../../../../interop/processes.ts'
 import { CommandError, runCommand } from '../child.ts'
 import { type LoopReading, parseLoopReading } from '../loop-delay.ts'
-import type { Contestant, LiveBroker, StartOptions } from './contestant.ts'
+import type { Contestant, ContestantName, LiveBroker, StartOptions } from './contestant.ts'
 
 export interface OttlaOptions extends StartOptions {
+  /** Default: `ottla`. */
+  readonly version?: ContestantName
   /** With `listeners`, the first one has to be without TLS. Default: one listener at a free port. */
   readonly settings?: Readonly<Record<string, string>>
   /** Number of brokers, each in a process that this one starts. Default: a single broker. */
@@ -24,16 +26,29 @@ const STOP_MS_MAX = 120_000
 /** How many lines of the broker's log error messages have. It has warnings and errors only. */
 const LOG_LINES_SHOWN = 40
 
-export const OTTLA: Contestant = {
-  name: 'ottla',
-  describe: async () => {
-    const version = await runCommand(COMMAND, ['--version'], { timeoutMs: VERSION_MS_MAX })
-    return `Ottla ${version.trim()}, Node ${process.version}`
-  },
-  settings: ['its defaults', ...Object.entries(SETTINGS).map(([name, value]) => `${name}=${value}`)],
-  topicConfigs: { synced: {}, cached: { 'write.caching': 'true' } },
-  warmUpSeconds: { full: 10, quick: 4 },
-  start: async (options) => await startOttla({ ...options, settings: SETTINGS }),
+export const OTTLA = contestantOf('ottla')
+/** The version whose command is in the variable OTTLA_EARLIER. */
+export const EARLIER = contestantOf('earlier')
+
+function contestantOf(version: ContestantName): Contestant {
+  return {
+    name: version,
+    describe: async () => {
+      const number = await runCommand(commandOf(version), ['--version'], { timeoutMs: VERSION_MS_MAX })
+      return `Ottla ${number.trim()}, Node ${process.version}`
+    },
+    settings: ['its defaults', ...Object.entries(SETTINGS).map(([name, value]) => `${name}=${value}`)],
+    topicConfigs: { synced: {}, cached: { 'write.caching': 'true' } },
+    warmUpSeconds: { full: 10, quick: 4 },
+    start: async (options) => await startOttla({ ...options, version, settings: SETTINGS }),
+  }
+}
+
+/** Throws CommandError. */
+export function commandOf(version: ContestantName): string {
+  const command = version === 'earlier' ? process.env['OTTLA_EARLIER'] : COMMAND
+  if (command === undefined) throw new CommandError('Set OTTLA_EARLIER to the command `ottla` of the earlier version')
+  return command
 }
 
 /** Resolves when the broker serves. Rejects with CommandError. */
@@ -45,6 +60,7 @@ export async function startOttla(options: OttlaOptions): Promise<OttlaBroker> {
   const startedMs = clock.monotonicMs()
   const process = BrokerProcess.launch({
     dataDir: dataDirectory,
+    ottla: commandOf(options.version ?? 'ottla'),
     args,
     ...('listeners' in settings ? { listen: null } : {}),
   })

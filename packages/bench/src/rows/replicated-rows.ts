@@ -80,7 +80,7 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
   return {
     durability,
     // The other groups compare a single, warm broker with other brokers.
-    contestants: layout === 'three brokers' ? ['ottla', 'kafka'] : ['ottla'],
+    contestants: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
     quick: true,
     obstacle: ({ ports }: Surroundings) =>
       layout !== 'three brokers' || ports.disk.exists(ETCD) ? null : `${ETCD} is not there`,
@@ -95,8 +95,9 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
 
 /** The data are removed with the broker. */
 async function start(layout: Layout, run: RowRun, stack: AsyncDisposableStack): Promise<Cluster> {
-  const places = { ...run.ports, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
-  if (run.contestant.name === 'kafka') return clusterOf(await startKafkaCluster(BROKERS, { ...places, stack }))
+  const version = run.contestant.name
+  const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  if (version === 'kafka') return clusterOf(await startKafkaCluster(BROKERS, { ...places, stack }))
   if (layout === 'one broker') return clusterOf([stack.use(await startOttla(places))])
   if (layout === 'three brokers in one process') {
     const { pid, bootstrap } = stack.use(await startOttla({ ...places, brokers: BROKERS.length, inProcess: true }))

@@ -91,8 +91,9 @@ async function loads(run: RowRun, { broker, bootstrap, properties }: Place, name
 }
 
 async function start(run: RowRun, security: Security, stack: AsyncDisposableStack): Promise<Place> {
-  const places = { ...run.ports, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
-  const isKafka = run.contestant.name === 'kafka'
+  const version = run.contestant.name
+  const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  const isKafka = version === 'kafka'
   if (security !== 'TLS') {
     const settings = security === 'access control lists' ? AUTHORIZER : {}
     const started = isKafka ? (await startKafkaWith(places, { settings })).broker : startOttla({ ...places, settings })
