@@ -4,15 +4,20 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { systemClock } from '@ottla/base/time/clock.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
 import { decodeResponse, encodeRequest } from '@ottla/protocol/frame.ts'
+import { batchAttributes, compressionOf } from '@ottla/protocol/records/batch.ts'
+import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { CODECS, type Codec, compressionNumber } from '@ottla/protocol/records/compression.ts'
+import { readRecords } from '@ottla/protocol/records/record.ts'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
 import * as bad from './bad-batches.ts'
 import { BesiegedBroker } from './besieged-broker.ts'
-import { batchOf, connect, endOffset, produce } from './cluster.ts'
+import { batchOf, connect, createTopic, endOffset, fetchOnce, produce } from './cluster.ts'
 import { RawConnection } from './raw-connection.ts'
 import { framed, HEADER, halved, headerBytes, int32 } from './raw-frames.ts'
 
@@ -128,6 +133,29 @@ test('ApiVersions of an unknown version is answered in version 0 with what there
   assert.equal(errorName(errorCode), 'UNSUPPORTED_VERSION')
   const [minVersion, maxVersion] = ApiVersions.versions
   assert.deepEqual(apiKeys, [{ apiKey: ApiVersions.key, minVersion, maxVersion }])
+})
+
+test('small batches that unpack to much are inspected in a thread, and stored or refused as others are', async () => {
+  const zeros = (codec: Codec, bytes: number): Buffer => {
+    const builder = new BatchBuilder({ codec, bytesMax: 2 ** 30 })
+    builder.append({ timestampMs: systemClock.wallMs(), key: null, value: Buffer.alloc(bytes) })
+    return Buffer.from(builder.build())
+  }
+  await using client = await connect(besieged.broker)
+  await createTopic(client, { name: 'recompressed', configs: { 'compression.type': 'zstd' } })
+  await besieged.newLogLines()
+  for (const codec of CODECS.slice(1)) assert.equal(await produced(zeros(codec, 5_000_000), 'recompressed'), 'NONE')
+  assert.equal(await produced(zeros('zstd', 70_000_000), 'recompressed'), 'MESSAGE_TOO_LARGE')
+  const { batches } = await fetchOnce(client, { topic: 'recompressed', offset: 0 })
+  assert.deepEqual(
+    batches.map((batch) => [compressionOf(batchAttributes(batch, 0)), readRecords(batch)[0]!.value!.length]),
+    Array.from({ length: 4 }, () => [compressionNumber('zstd'), 5_000_000]),
+  )
+  // A warning would tell that the thread has failed.
+  assert.deepEqual(
+    (await besieged.newLogLines()).filter((line) => line.includes('thread')),
+    [],
+  )
 })
 
 /**

@@ -118,6 +118,8 @@ const STARTED = [COMMAND.start, join(BROKER, 'broker.ts'), join(BROKER, 'metadat
 /** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
 const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
 
+const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
+
 /**
  * Puts what a start loads into four files, because each file costs a start almost a millisecond. The thread of the metadata store loads
  * the first, the command line and other threads load the first three. Each file takes what its modules import, unless an earlier file
@@ -126,7 +128,11 @@ const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD], holds: () => true },
   { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) },
-  { name: 'log', entries: STARTED, holds: (id: string) => id.startsWith(join(BROKER, 'log/')) },
+  {
+    name: 'log',
+    entries: STARTED,
+    holds: (id: string) => id.startsWith(join(BROKER, 'log/')) || id === INSPECTION_JOB,
+  },
   { name: 'broker-core', entries: STARTED, holds: () => true },
 ].map(({ name, entries, holds }) => ({
   debugName: name,

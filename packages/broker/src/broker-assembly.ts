@@ -42,6 +42,7 @@ import { PeerNetwork } from './metadata/membership/peer-network.ts'
 import { SessionRevocation } from './metadata/membership/session-revocation.ts'
 import { SilentLeaders } from './metadata/membership/silent-leaders.ts'
 import { ConnectionLimits } from './network/connection-limits.ts'
+import { BatchInspector } from './partition/leader/batch-inspector.ts'
 import { ownReplicaLog } from './partition/own-replica-log.ts'
 import { Partitions, type PartitionsOptions } from './partition/partitions.ts'
 import type { ObjectRemoteStorage, ObjectRemoteStorageOptions } from './partition/remote/remote-storage.ts'
@@ -345,7 +346,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, brokerId, config, image }: Basis,
+  { ports, life, brokerId, config, image }: Basis,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -393,6 +394,7 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
+    inspector: life.parts.use(new BatchInspector({ ...ports, threads: ports.openThreads(ports), frames })),
     replyBytes,
     fetchSessions,
     deletedTopics,

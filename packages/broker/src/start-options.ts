@@ -82,7 +82,7 @@ export interface BrokerPorts {
   readonly memoryBytesMax: () => number
   /** Called once. Makes the memory in which all logs keep their newest records, `bytesMax` in all. */
   readonly openTail: (bytesMax: number) => TailBudget
-  /** Called once. The broker disposes the threads. */
+  /** Called for compaction, and for the inspection of compressed batches. The broker disposes the threads. */
   readonly openThreads: (ports: ThreadPorts) => Threads
   /** A text that is different after each start of the machine. Null if the machine has none. */
   readonly bootId: () => string | null

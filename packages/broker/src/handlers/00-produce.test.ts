@@ -5,7 +5,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { batchAttributes, batchMaxTimestamp, compressionOf, sealCrc } from '@ottla/protocol/records/batch.ts'
+import { batchAttributes, batchMaxTimestamp, checkCrc, compressionOf, sealCrc } from '@ottla/protocol/records/batch.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import {
   batchOf,
@@ -349,4 +349,31 @@ test('a log that cannot begin a new segment fails only its own partition', async
   const reply = await client.ask(Produce, 12, { acks: -1, timeoutMs: 1000, topicData: [{ name: 't', partitionData }] })
   const errors = reply.responses[0]!.partitionResponses.map(({ errorCode }) => errorName(errorCode))
   assert.deepEqual(errors, ['KAFKA_STORAGE_ERROR', 'NONE'])
+})
+
+test('requests behind a batch that is inspected in the thread keep their order', async () => {
+  await using opened = await open({ partitions: 2 })
+  const { client } = opened
+  const large = batchOf({ codec: 'zstd', records: [{ value: Buffer.alloc(5_000_000) }] })
+  const partitionData = [large, batchOf(), batchOf()].map((records, at) => ({ index: at === 2 ? 1 : 0, records }))
+  client.send(Produce, 12, { acks: -1, timeoutMs: 1000, topicData: [{ name: 't', partitionData }] })
+  client.send(Produce, 12, produceRequest(batchOf()))
+  const offsets = async () =>
+    (await client.receive(Produce, 12))!.responses[0]!.partitionResponses.map(({ baseOffset }) => baseOffset)
+  assert.deepEqual([await offsets(), await offsets()], [[0, 1, 0], [2]])
+})
+
+test('a batch that is inspected in the thread gets the time of its append, and a right checksum', async () => {
+  await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
+  const { client, world } = opened
+  await world.time.run(5000)
+  const { logAppendTimeMs } = await produceOne(
+    client,
+    batchOf({ codec: 'lz4', records: [{ value: Buffer.alloc(5_000_000) }] }),
+  )
+  const stored = (await fetchOne(client)).records!
+  assert.deepEqual(
+    [logAppendTimeMs, batchMaxTimestamp(stored, 0), checkCrc(stored, 0)],
+    [NOW_MS + 5000, NOW_MS + 5000, true],
+  )
 })

@@ -2,10 +2,11 @@
  * Produce (0): appends one batch for each partition. An error of one partition does not affect the others. The reply waits
  * until all batches are as safe as `acks` asks for. With acks=0 there is no reply, and an error closes the connection.
  *
- * The batches are appended before the handler returns, so the connection's next request starts at once. Two kinds of batches have to
+ * The batches are appended before the handler returns, so the connection's next request starts at once. Three kinds of batches have to
  * wait, and the connection's next requests with them, so that batches keep their order:
  *
  * - their partition is still being opened here (produce/coming-partitions.ts);
+ * - they take long to decompress or compress, and are inspected in another thread (partition/leader/batch-inspector.ts);
  * - they may begin a transaction at their partition, and the transaction's coordinator has to agree
  *   (produce/transactional-batches.ts).
  */
@@ -14,8 +15,8 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorMessage } from '@ottla/protocol/errors.ts'
 import type { TopicImage } from '../metadata/image/metadata-image.ts'
+import type { RequestInspections } from '../partition/leader/batch-inspector.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
-import { UnpackedBytes } from '../partition/leader/unpacked-bytes.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import { missingTopic, resolveTopic } from './partitions/topics.ts'
@@ -43,7 +44,7 @@ import { ConnectionCloseError } from './request/connection-close.ts'
 import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
-type Parts = ConstructorParameters<typeof ComingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions'>
+type Parts = ConstructorParameters<typeof ComingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions' | 'inspector'>
 type Request = RequestOf<typeof Produce>
 type Response = ResponseInputOf<typeof Produce>
 
@@ -61,7 +62,7 @@ interface Producing {
   readonly context: RequestContext
   readonly request: Request
   readonly refusal: ReturnType<typeof refusalOfAll>
-  readonly unpacking: UnpackedBytes
+  readonly inspections: RequestInspections
   /** Batches that the reply waits for. */
   readonly unsafe: UnsafeBatch[]
   /** Resolves when the object store can keep up with diskless topics again; null if it does. */
@@ -72,10 +73,9 @@ interface AskedBatch extends AskedPartition {
   readonly records: Buffer
 }
 
-/**
- * The row of a batch in the reply. If the batch has to wait first, for a new topic or for the coordinator of its transaction: a promise
- * for the function that then appends it.
- */
+type ReadyBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
+
+/** The row of a batch in the reply. If the batch has to wait first: a promise for the function that then appends it. */
 type Produced = Row | Promise<() => Produced>
 
 /** A batch that has to wait, and its place in the reply. */
@@ -89,8 +89,8 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
   const coming = new ComingPartitions(parts)
   const handle: Handler<Request, Response> = (context, request) => {
     const refusal = refusalOfAll(context, request)
-    const unpacking = new UnpackedBytes()
-    const producing: Producing = { parts, coming, context, request, refusal, unpacking, unsafe: [], whenRoom: null }
+    const inspections = parts.inspector.begin(context)
+    const producing: Producing = { parts, coming, context, request, refusal, inspections, unsafe: [], whenRoom: null }
     const postponed: Postponed[] = []
     const byId = context.apiVersion >= TOPIC_IDS_FROM
     const image = parts.image()
@@ -143,9 +143,25 @@ function find({ parts, context }: Producing, topic: TopicImage | ErrorName, { na
 }
 
 function appendTo(producing: Producing, topic: TopicImage, partition: Partition, records: Buffer): Produced {
-  const { parts, context, request } = producing
   const batch = checkBatch(producing, topic, partition, records)
   if ('error' in batch) return failedRow(partition.index, batch.error, batch.message)
+  const inspection = producing.inspections.inspect(batch, partition.leaderRole)
+  if (inspection === null) return appendInTransaction(producing, partition, batch)
+  if (!(inspection instanceof Promise)) return appendInTransaction(producing, partition, { ...batch, inspection })
+  // The batch does not wait for the other partitions of the request, so that all of them ask their coordinator together.
+  const continued = inspection.then((inspected) => {
+    const produced = appendInTransaction(producing, partition, inspected)
+    freeBuffer(inspected.buffer)
+    producing.unsafe.at(-1)?.whenSafe.catch(handleLater)
+    return () => produced
+  })
+  continued.catch(handleLater)
+  return continued
+}
+
+/** Asks the coordinator first if the batch may begin a transaction. */
+function appendInTransaction(producing: Producing, partition: Partition, batch: ReadyBatch): Produced {
+  const { parts, context, request } = producing
   if (!mayBeginTransaction(partition, batch)) return append(producing, partition, batch)
   const first = { batch, transactionalId: request.transactionalId!, apiVersion: context.apiVersion }
   const guard = guardAtOnce(parts.leaderTransactions, partition, first)
@@ -155,17 +171,18 @@ function appendTo(producing: Producing, topic: TopicImage, partition: Partition,
     const isRefused = typeof agreed === 'object' && 'error' in agreed
     const row = isRefused
       ? failedRow(partition.index, agreed.error, errorMessage(agreed.error))
-      : append(producing, partition, { ...kept, guard: agreed })
+      : append(producing, partition, { ...batch, ...kept, guard: agreed })
     freeBuffer(kept.buffer)
     return row
   })
 }
 
-function append(producing: Producing, partition: Partition, batch: ProducedBatch & Pick<AppendRequest, 'guard'>): Row {
-  const { request, unsafe, unpacking } = producing
+function append(producing: Producing, partition: Partition, batch: ReadyBatch): Row {
+  const { request, unsafe } = producing
+  const { buffer, at, end, inspection, guard } = batch
   const acks = request.acks as -1 | 0 | 1
   const timeoutMs = Math.max(request.timeoutMs, TIMEOUT_MS_MIN)
-  const result = partition.append({ ...batch, acks, timeoutMs, unpacking })
+  const result = partition.append({ buffer, at, end, acks, timeoutMs, inspection, guard })
   if (result.kind === 'storing') {
     producing.whenRoom = result.whenRoom ?? producing.whenRoom
     return rowWhenStored(producing, partition, result.result)
@@ -192,14 +209,15 @@ async function appendPostponed({ unsafe }: Producing, postponed: readonly Postpo
   for (const { rows, at, batch } of postponed) {
     let produced = batch
     while (produced instanceof Promise) {
-      // Batches that are appended already may fail during the wait. `answer` deals with them, but only afterwards, and a rejection
-      // that nobody handles ends the process.
-      for (; handled < unsafe.length; handled++) unsafe[handled]!.whenSafe.catch(() => {})
+      for (; handled < unsafe.length; handled++) unsafe[handled]!.whenSafe.catch(handleLater)
       produced = (await produced)()
     }
     rows[at] = produced
   }
 }
+
+/** A batch may fail while the request waits for another one. The reply tells that afterwards, but an unhandled rejection ends the process. */
+function handleLater(): void {}
 
 function answer({ parts, context, request, unsafe }: Producing, reply: ProduceReply) {
   if (request.acks === 0) return closedOnError(reply)

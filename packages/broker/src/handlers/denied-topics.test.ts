@@ -11,6 +11,7 @@ import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { call, type Denied } from '../testing/admin-harness.ts'
 import { agreeingTransactions } from '../testing/agreeing-transactions.ts'
 import { brokerConfig } from '../testing/memory-broker.ts'
+import { memoryInspector } from '../testing/memory-inspector.ts'
 import { batchOf, fetchRequest, produceRequest } from '../testing/still-world.ts'
 import { produce } from './00-produce.ts'
 import { fetch } from './01-fetch.ts'
@@ -41,7 +42,7 @@ async function produced(
   const leaderTransactions = agreeingTransactions(time)
   const clocks = { clock: time, timers: time }
   const parts = { brokerId: 1, image, newestImage: async () => image(), partitions, ...clocks, leaderTransactions }
-  const reply = await call(produce(parts), asked)
+  const reply = await call(produce({ ...parts, inspector: memoryInspector(time) }), asked)
   return errorName(reply.responses[0]!.partitionResponses[0]!.errorCode)
 }
 

@@ -68,7 +68,9 @@ export class JournaledRounds {
    * durable.
    */
   begin(): RoundEnd | null {
-    return this.#last && { ...this.#last, position: this.#last.segment.writtenBytes }
+    if (this.#last === null) return null
+    const { segment, bytes, crc } = this.#last
+    return { segment, position: segment.writtenBytes, bytes, crc }
   }
 
   ended(end: RoundEnd | null): void {

@@ -58,6 +58,16 @@ interface PendingRange {
   to: number
 }
 
+/** A round of syncing that has begun. */
+interface Round {
+  /** Null if no caller waits for it. */
+  readonly waiting: Deferred<void> | null
+  readonly mark: (() => void) | null
+  /** How far the round makes the log durable. */
+  offset: number
+  end: RoundEnd | null
+}
+
 const DONE = Promise.resolve()
 
 export class LogWriter {
@@ -73,9 +83,13 @@ export class LogWriter {
   /** The next round syncs the log's own files. */
   #isSettlingDue = false
   #written: Deferred<void> | null = null
+  #isRoundDue = false
+  /** Null if no caller waits for the next round: a leader learns of it by the log's observer. */
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
-  #round: Promise<void> | null = null
+  #round: Round | null = null
+  /** Resolves at the end of the running round; null if no caller of `idle` waits. */
+  #roundOver: Deferred<void> | null = null
   #flushTimer: Timer | null = null
   /** Marks in the files how far they are written. */
   marking: Marking | null = null
@@ -112,7 +126,7 @@ export class LogWriter {
     const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
     this.#settings = settings
     // Records that were acknowledged before a sync must become durable too, as the later ones.
-    if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) void this.whenSynced()
+    if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
   /** Adds the bytes that were just published at the end of a chunk to the next write. */
@@ -147,9 +161,13 @@ export class LogWriter {
   /** As `Log.whenSynced`. */
   whenSynced(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
-    if (this.#nextRound !== null) return this.#nextRound.promise
-    if (this.#isSynced) return DONE
-    return this.#askForRound()
+    this.startSync()
+    return this.#isRoundDue ? this.#whenNextRoundEnds() : DONE
+  }
+
+  /** As `Log.startSync`. */
+  startSync(): void {
+    if (this.#state.failure === null && !this.#isRoundDue && !this.#isSynced) this.#askForRound()
   }
 
   get #isSynced(): boolean {
@@ -161,14 +179,19 @@ export class LogWriter {
   /** As `whenSynced`, but all is durable in the log's own files. */
   whenSettled(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
-    if (this.#isSynced && this.#unsynced.isEmpty && this.#nextRound === null) return DONE
+    if (this.#isSynced && this.#unsynced.isEmpty && !this.#isRoundDue) return DONE
     this.#isSettlingDue = true
-    return this.#askForRound()
+    this.#askForRound()
+    return this.#whenNextRoundEnds()
   }
 
-  #askForRound(): Promise<void> {
-    this.#nextRound ??= quietDeferred()
+  #askForRound(): void {
+    this.#isRoundDue = true
     this.#askForTurn()
+  }
+
+  #whenNextRoundEnds(): Promise<void> {
+    this.#nextRound ??= quietDeferred()
     return this.#nextRound.promise
   }
 
@@ -241,7 +264,10 @@ export class LogWriter {
 
   /** Resolves when no round of syncing runs any more, also after a failure. */
   async idle(): Promise<void> {
-    while (this.#round !== null) await this.#round.catch(() => {})
+    while (this.#round !== null) {
+      this.#roundOver ??= deferred()
+      await this.#roundOver.promise
+    }
     this.#flushTimer?.cancel()
     this.#flushTimer = null
   }
@@ -295,7 +321,7 @@ export class LogWriter {
     } else if (this.#flushTimer === null && this.#settings.flushMs <= FLUSH_MS_MAX) {
       this.#flushTimer = this.#options.timers.after(this.#settings.flushMs, () => {
         this.#flushTimer = null
-        void this.whenSynced().catch(() => {})
+        this.startSync()
       })
     }
   }
@@ -308,19 +334,18 @@ export class LogWriter {
   }
 
   #startRound(): void {
-    if (this.#round !== null || this.#nextRound === null || this.#state.failure !== null) return
+    if (this.#round !== null || !this.#isRoundDue || this.#state.failure !== null) return
     // A round may begin within a turn, when the last one has ended: what was appended since is written first.
     this.writeNow()
     const mark = this.#beginMark()
     if (this.#state.failure !== null) return
-    const waiting = this.#nextRound
+    const end = this.journaling?.begin() ?? null
+    const round = { waiting: this.#nextRound, mark, offset: this.#writtenOffset, end }
+    this.#isRoundDue = false
     this.#nextRound = null
-    const round = this.#runRound(waiting, mark)
     this.#round = round
-    void round.then(() => {
-      this.#round = null
-      this.#startRound()
-    })
+    const journaled = this.#appendToJournal(end)
+    void (journaled === null ? this.#syncFiles(round) : journaled.then(this.#journalAnswered))
   }
 
   #beginMark(): (() => void) | null {
@@ -333,15 +358,14 @@ export class LogWriter {
     }
   }
 
-  async #runRound(waiting: Deferred<void>, mark: (() => void) | null): Promise<void> {
-    const end = this.journaling?.begin() ?? null
-    const offset = this.#writtenOffset
-    const journaled = this.#appendToJournal(end)
-    if (journaled === null) return this.#syncFiles(waiting, mark)
-    if (await journaled) return this.#roundEnded(waiting, { offset, end })
+  readonly #journalAnswered = (isDurable: boolean): void => {
+    const round = this.#round!
+    if (isDurable) return this.#endRound(round)
     // The log's own files are synced with all that was appended meanwhile.
     this.writeNow()
-    return this.#syncFiles(waiting, mark)
+    round.offset = this.#writtenOffset
+    round.end = this.journaling?.begin() ?? null
+    void this.#syncFiles(round)
   }
 
   /** Null if this round is not for the journal; false if the journal leaves it to the log's own files. */
@@ -352,35 +376,37 @@ export class LogWriter {
     return this.#unsynced.isOnly(end.segment) ? this.journaling.append(end, this.#syncedOffset) : null
   }
 
-  async #syncFiles(waiting: Deferred<void>, mark: (() => void) | null): Promise<void> {
-    const end = this.journaling?.begin() ?? null
-    const offset = this.#writtenOffset
+  async #syncFiles(round: Round): Promise<void> {
     const files = this.#unsynced.take()
     try {
       await this.#unsynced.sync(files, this.#settledOffset)
-      if (this.#state.failure === null) mark?.()
+      if (this.#state.failure === null) round.mark?.()
     } catch (error) {
       this.fail('sync', error)
     }
     for (const { synced } of files) synced()
     if (this.#state.failure === null) {
-      this.#settledOffset = offset
+      this.#settledOffset = round.offset
       this.journaling?.settled()
     }
-    this.#roundEnded(waiting, { offset, end })
+    this.#endRound(round)
   }
 
-  #roundEnded(waiting: Deferred<void>, { offset, end }: { offset: number; end: RoundEnd | null }): void {
+  #endRound({ waiting, offset, end }: Round): void {
+    this.#round = null
+    this.#roundOver?.resolve()
+    this.#roundOver = null
     if (this.#state.failure !== null) {
-      waiting.reject(this.#state.failure)
+      waiting?.reject(this.#state.failure)
       return
     }
     this.journaling?.ended(end)
     assert(offset >= this.#syncedOffset, 'The synced offset never goes back')
     this.#syncedOffset = offset
     if (offset === this.#writtenOffset) this.#cancelFlushTimer()
-    waiting.resolve()
+    waiting?.resolve()
     this.#state.observer?.synced(offset)
+    this.#startRound()
   }
 
   #cancelFlushTimer(): void {

@@ -317,7 +317,7 @@ export class Log {
    * would seem to start at its second. Until then the segment becomes larger than the settings say. This asks for the sync.
    */
   #mayEndSegment(): boolean {
-    if (this.#isUnnamed && this.syncedOffset === this.#segments.all[0]!.baseOffset) void this.#writer.whenSynced()
+    if (this.#isUnnamed && this.syncedOffset === this.#segments.all[0]!.baseOffset) this.#writer.startSync()
     else this.#isUnnamed = false
     return !this.#isUnnamed
   }
@@ -336,7 +336,7 @@ export class Log {
       this.#writer.fail('begin a segment of', error)
       this.#state.throwIfFailed()
     }
-    void this.#writer.whenSynced()
+    this.#writer.startSync()
   }
 
   /**
@@ -352,6 +352,11 @@ export class Log {
    */
   whenSynced(): Promise<void> {
     return this.#writer.whenSynced()
+  }
+
+  /** As `whenSynced`, for a caller that learns of the sync by `observe`. */
+  startSync(): void {
+    this.#writer.startSync()
   }
 
   /**

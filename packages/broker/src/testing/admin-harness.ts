@@ -38,6 +38,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     brokerId: null,
     acceptBroker: () => undefined,
     pauseFor: () => undefined,
+    charge: () => undefined,
     authorizeSomewhere: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
     authorize: (...asked) => !denied.some((rule) => rule.every((part, i) => part === asked[i])),
   }

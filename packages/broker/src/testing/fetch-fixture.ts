@@ -25,6 +25,7 @@ import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { contextOf } from './admin-harness.ts'
 import { agreeingTransactions } from './agreeing-transactions.ts'
 import { brokerConfig } from './memory-broker.ts'
+import { memoryInspector } from './memory-inspector.ts'
 import { LEADER, PartitionFixture } from './partition-fixture.ts'
 
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAABQ'
@@ -92,7 +93,7 @@ export class FetchFixture {
   /** What other handlers need of the same broker. */
   readonly parts: Pick<
     BrokerParts,
-    'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers' | 'leaderTransactions'
+    'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers' | 'leaderTransactions' | 'inspector'
   >
   readonly #options: FixtureOptions
   readonly #config: BrokerConfig
@@ -123,6 +124,7 @@ export class FetchFixture {
       timers: time,
       partitions: partitions as unknown as BrokerParts['partitions'],
       leaderTransactions: agreeingTransactions(time),
+      inspector: memoryInspector(time),
     }
     this.#fetch = fetch({
       ...this.parts,

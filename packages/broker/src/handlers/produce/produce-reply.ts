@@ -58,28 +58,26 @@ export function rowOf(partition: Partition, result: AppendResult): Row {
 
 /**
  * The reply when all batches are safe. A batch that fails late, by a timeout or a disk error, is an error of its partition only.
- * `onFailed` is called after each such batch.
+ * `onFailed` is called once if there is such a batch.
  */
 export function replyWhenSafe(
   batches: readonly UnsafeBatch[],
   reply: ProduceReply,
   onFailed: () => void,
 ): Promise<ProduceReply> {
-  if (batches.length > 1) {
-    return Promise.all(batches.map((batch) => replyWhenSafe([batch], reply, onFailed))).then(() => reply)
+  const complete = (): ProduceReply => {
+    if (batches.some(({ row }) => row.errorCode !== 0)) onFailed()
+    return reply
   }
-  const { row, whenSafe, partition } = batches[0]!
-  return whenSafe.then(
-    () => {
-      if (row.errorCode !== 0) onFailed()
-      return reply
-    },
-    (error) => {
-      Object.assign(row, failedRow(row.index, lateError(partition, error)))
-      onFailed()
-      return reply
-    },
-  )
+  const completeWithErrors = (): Promise<ProduceReply> => Promise.all(batches.map(noteFailure)).then(complete)
+  const allSafe = batches.length === 1 ? batches[0]!.whenSafe : Promise.all(batches.map(({ whenSafe }) => whenSafe))
+  return allSafe.then(complete, completeWithErrors)
+}
+
+function noteFailure({ row, whenSafe, partition }: UnsafeBatch): Promise<void> {
+  return whenSafe.catch((error) => {
+    Object.assign(row, failedRow(row.index, lateError(partition, error)))
+  })
 }
 
 /** A producer that waits for followers of a deposed leader gets NOT_LEADER_OR_FOLLOWER, so that it looks for the new leader. */

@@ -16,6 +16,7 @@ import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
 import type { DeletedTopics } from '../../metadata/image/deleted-topics.ts'
 import type { SupportedFeature } from '../../metadata/image/features.ts'
 import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+import type { BatchInspector } from '../../partition/leader/batch-inspector.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import type { Authorizer } from '../../security/authorizer.ts'
@@ -44,6 +45,7 @@ export interface BrokerParts {
   readonly localController: ControllerClient
   readonly authorizer: Authorizer
   readonly partitions: Partitions
+  readonly inspector: BatchInspector
   readonly producerIds: ProducerIds
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator

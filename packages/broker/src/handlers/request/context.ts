@@ -31,6 +31,8 @@ export interface RequestContext {
   speakFor(caller: ToldCaller): void
   /** Reads no further request from the client for this time after the reply, in ms. The reply says so. */
   pauseFor(ms: number): void
+  /** Another thread has worked so long for this request, in ms. The client's request quota includes this time. */
+  charge(ms: number): void
   /** The id of the broker of this cluster that the client has proven to be. Null: it is none, or has not said so. */
   readonly brokerId: number | null
   /** The client has proven that it is this broker of the cluster. From now on it may do everything. */

@@ -150,6 +150,9 @@ export class ClientRequestContext implements RequestContext {
   pauseFor(ms: number): void {
     this.pauseMs = Math.max(this.pauseMs, ms)
   }
+  charge(ms: number): void {
+    this.#client.uncountedMs += ms
+  }
   get brokerId(): number | null {
     return this.#client.brokerId
   }

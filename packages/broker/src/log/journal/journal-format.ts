@@ -53,8 +53,9 @@ const BATCHES = 1
 const FORGET = 2
 
 const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
-/** The memory that an idle journal keeps. */
+/** The memory that a journal keeps after a small group, and after a large one. */
 const KEPT_BYTES = 64 * 1024
+const KEPT_BYTES_MAX = 2 * 1024 * 1024
 
 /** Batches that lie back to back in one segment. */
 export interface JournaledRange {
@@ -124,7 +125,7 @@ export class GroupBuffer {
   }
 
   addBatches(range: JournaledRange, parts: readonly Buffer[]): void {
-    this.#addHeader({ kind: BATCHES, ...range })
+    this.#addHeader(BATCHES, range)
     const end = this.#bytes + range.bytes
     for (const part of parts) this.#bytes += part.copy(this.#buffer, this.#bytes)
     assert(this.#bytes === end, 'An entry has the batches that its header tells')
@@ -132,7 +133,7 @@ export class GroupBuffer {
 
   addForget(name: string, below: number): void {
     const none = { position: 0, previousBytes: 0, previousCrc: 0, bytes: 0 }
-    this.#addHeader({ kind: FORGET, name, segment: below, ...none })
+    this.#addHeader(FORGET, { name, segment: below, ...none })
   }
 
   /** The bytes to write, valid until `clear`. */
@@ -146,15 +147,17 @@ export class GroupBuffer {
     return buffer.fill(0, this.#bytes, this.bytes).subarray(0, this.bytes)
   }
 
-  /** The next group begins. */
+  /** The next group begins. It is likely to be as large as the last one, and new memory costs page faults. */
   clear(): void {
+    const isTooLarge = this.#buffer.length > Math.max(KEPT_BYTES, Math.min(4 * this.#bytes, KEPT_BYTES_MAX))
     this.#bytes = GROUP_HEADER_BYTES
-    if (this.#buffer.length === KEPT_BYTES) return
+    if (!isTooLarge) return
     freeBuffer(this.#buffer)
     this.#buffer = Buffer.allocUnsafeSlow(KEPT_BYTES)
   }
 
-  #addHeader({ kind, name, segment, ...fields }: JournaledRange & { readonly kind: number }): void {
+  #addHeader(kind: number, fields: JournaledRange): void {
+    const { name, segment } = fields
     const nameBytes = Buffer.byteLength(name)
     this.#makeRoom(ENTRY_HEADER_BYTES + nameBytes + fields.bytes)
     const [buffer, at] = [this.#buffer, this.#bytes]

@@ -24,6 +24,9 @@ export class Acknowledgements {
   #lastBaseOffset = -1
   /** How long the last sync took that was started here. */
   #syncMs = 0
+  /** The end of the sync whose time is being taken, and when it was started. −1 if there is none. */
+  #timedOffset = -1
+  #timedSinceMs = 0
   /** Until a sync begins that has waited for further batches. */
   #lingering: Timer | null = null
 
@@ -101,10 +104,10 @@ export class Acknowledgements {
   #sync(log: Log): void {
     this.#lingering?.cancel()
     this.#lingering = null
-    const beganMs = this.#clock.monotonicMs()
-    log.whenSynced().then(() => {
-      this.#syncMs = this.#clock.monotonicMs() - beganMs
-    }, ignoreFailedWrite)
+    log.startSync()
+    if (this.#timedOffset >= 0 || log.syncedOffset === log.logEndOffset) return
+    this.#timedOffset = log.logEndOffset
+    this.#timedSinceMs = this.#clock.monotonicMs()
   }
 
   #wait(offset: number, timeoutMs: number): Promise<void> {
@@ -115,6 +118,9 @@ export class Acknowledgements {
   /** The log is synced up to `offset`. */
   synced(offset: number): void {
     this.#unsynced.synced(offset)
+    if (this.#timedOffset < 0 || offset < this.#timedOffset) return
+    this.#timedOffset = -1
+    this.#syncMs = this.#clock.monotonicMs() - this.#timedSinceMs
   }
 
   /** Everything below `offset` is committed. */
@@ -130,6 +136,3 @@ export class Acknowledgements {
     this.#waiters?.fail(error)
   }
 }
-
-/** The failed write was reported to the partition by the log, and the producers' promises were rejected with its error. */
-export function ignoreFailedWrite(): void {}

@@ -18,7 +18,7 @@ import { type Codec, compress, compressionNumber } from '@ottla/protocol/records
 import { readRecords } from '@ottla/protocol/records/record.ts'
 import { batchOf, NOW_MS, type TestBatch } from '../../testing/still-world.ts'
 import { type AppendRules, type BatchVerdict, validateBatch } from './batch-validation.ts'
-import { UnpackedBytes } from './unpacked-bytes.ts'
+import { NOTHING_UNPACKED, UnpackedBytes } from './unpacked-bytes.ts'
 
 const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const HOUR_MS = 3_600_000
@@ -300,7 +300,7 @@ test('a batch that is too large after decompression gets MESSAGE_TOO_LARGE', () 
 test('the batches of a request share a limit that grows with their size', () => {
   const large = batchOf({ codec: 'zstd', records: [{ value: Buffer.alloc(40 * 1024 * 1024).toString() }] })
   const small = batchOf({ codec: 'zstd', records: [{ value: 'x'.repeat(100_000) }] })
-  const unpacking = new UnpackedBytes(64 * 1024 * 1024)
+  const unpacking = new UnpackedBytes(NOTHING_UNPACKED, 64 * 1024 * 1024)
   const kinds = [large, small, large, large, small].map((buffer) => {
     const verdict = validateBatch({ buffer, at: 0, end: buffer.length, nowMs: NOW_MS, unpacking }, RULES)
     return verdict.kind === 'refused' ? verdict.error : verdict.kind

@@ -2,6 +2,9 @@
  * Checks a producer's batch before it gets an offset, in Kafka's order, and sets what the leader decides: timestamps and
  * compression. Pure. The log checks sequence numbers, and the partition checks leadership.
  *
+ * `inspectBatch` does all the work with codecs and does not change the batch, so it can run in another thread (inspection-job.ts).
+ * `validateBatch` sets the timestamps when the batch is appended.
+ *
  * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch gets
  * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
@@ -37,7 +40,7 @@ import {
 import { DECOMPRESSED_BYTES_MAX, type ScanVerdict, scanRecords } from '@ottla/protocol/records/record.ts'
 import { faultText, RecordCursor, type RecordFault } from '@ottla/protocol/records/record-cursor.ts'
 import { recompressed, renumbered } from './batch-rewrite.ts'
-import type { UnpackedBytes } from './unpacked-bytes.ts'
+import type { UnpackingLimit } from './unpacked-bytes.ts'
 
 /** Limit for the decompressed size of a batch that fits into `max.message.bytes`. */
 const DECOMPRESSED_BATCH_BYTES_MAX = 64 * 1024 * 1024
@@ -66,15 +69,26 @@ export interface RecordError {
   readonly message: string
 }
 
-export type BatchVerdict =
-  | {
-      readonly kind: 'valid'
-      /** The batch to store: the original, or a rewritten copy. */
-      readonly buffer: Buffer
-      readonly at: number
-      readonly logAppendTimeMs: number
-    }
-  | BatchRefusal
+/** Plain data that refers to no memory of the inspected batch. */
+export type Inspection = InspectedBatch | BatchRefusal
+
+interface InspectedBatch {
+  readonly kind: 'inspected'
+  /** The batch to store in place of the original; null if the original is stored. */
+  readonly rewritten: Buffer | null
+  /** The largest timestamp of its records. */
+  readonly maxTimestamp: number | bigint
+}
+
+export interface ValidBatch {
+  readonly kind: 'valid'
+  /** The batch to store: the original, or a rewritten copy. */
+  readonly buffer: Buffer
+  readonly at: number
+  readonly logAppendTimeMs: number
+}
+
+export type BatchVerdict = ValidBatch | BatchRefusal
 
 export interface BatchRefusal {
   readonly kind: 'refused'
@@ -99,10 +113,25 @@ export interface BatchToValidate {
    * sequence number.
    */
   readonly isInternal?: boolean
-  readonly unpacking?: UnpackedBytes | undefined
+  /** Missing: only the limit of a single batch applies. */
+  readonly unpacking?: UnpackingLimit | undefined
 }
 
-export function validateBatch(batch: BatchToValidate, rules: AppendRules): BatchVerdict {
+/** The batch as the log gets it. The caller passes the inspection if it has one already. */
+export function validateBatch(
+  batch: BatchToValidate & { readonly inspection?: Inspection | undefined },
+  rules: AppendRules,
+): BatchVerdict {
+  const inspection = batch.inspection ?? inspectBatch(batch, rules)
+  if (inspection.kind === 'refused') return inspection
+  const { rewritten, maxTimestamp } = inspection
+  const [buffer, at] = [rewritten ?? batch.buffer, rewritten === null ? batch.at : 0]
+  const logAppendTime = rules.timestampType === 'LogAppendTime'
+  stamp(buffer, at, { timestampMs: logAppendTime ? batch.nowMs : maxTimestamp, logAppendTime })
+  return { kind: 'valid', buffer, at, logAppendTimeMs: logAppendTime ? batch.nowMs : -1 }
+}
+
+export function inspectBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   try {
     return checkBatch(batch, rules)
   } catch (error) {
@@ -112,7 +141,7 @@ export function validateBatch(batch: BatchToValidate, rules: AppendRules): Batch
 }
 
 /** Throws MissingModuleError. */
-function checkBatch(batch: BatchToValidate, rules: AppendRules): BatchVerdict {
+function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   const refusal = checkEnvelope(batch, rules) ?? checkHeader(batch)
   if (refusal) return refusal
   const { buffer, at, end } = batch
@@ -129,7 +158,7 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): BatchVerdict {
   return (
     checkUnpackedSizes(batch, rules, section) ??
     checkRecords(batch, rules, section, scan) ??
-    stamped(batch, rules, { codec, section, scan })
+    inTopicCodec(batch, rules, { codec, section, scan })
   )
 }
 
@@ -309,8 +338,8 @@ interface Checked {
   readonly scan: GoodScan
 }
 
-/** The valid batch as the log gets it: with its timestamps, and recompressed if the topic has its own codec. */
-function stamped(batch: BatchToValidate, rules: AppendRules, checked: Checked): BatchVerdict {
+/** Recompresses a valid batch if the topic has its own codec. */
+function inTopicCodec(batch: BatchToValidate, rules: AppendRules, checked: Checked): Inspection {
   const { codec, section, scan } = checked
   const target = rules.compression === 'producer' ? codec : rules.compression
   let { buffer, at } = batch
@@ -321,10 +350,8 @@ function stamped(batch: BatchToValidate, rules: AppendRules, checked: Checked): 
   }
   const refusal = checkStoredSize(batchSize(buffer, at), rules)
   if (refusal) return refusal
-  const logAppendTime = rules.timestampType === 'LogAppendTime'
-  const maxTimestamp = logAppendTime ? batch.nowMs : exactTimestamp(buffer, at, scan.maxTimestampDelta)
-  stamp(buffer, at, { timestampMs: maxTimestamp, logAppendTime })
-  return { kind: 'valid', buffer, at, logAppendTimeMs: logAppendTime ? batch.nowMs : -1 }
+  const maxTimestamp = exactTimestamp(buffer, at, scan.maxTimestampDelta)
+  return { kind: 'inspected', rewritten: target === codec ? null : buffer, maxTimestamp }
 }
 
 /**
@@ -340,10 +367,12 @@ function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint;
  * Gives the records the offsets 0, 1, 2 … if the producer has not. Kafka does so for compressed batches only, and stores
  * uncompressed ones with wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
  */
-function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): BatchVerdict {
+function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): Inspection {
   const rewritten = renumbered(batch, { codec, decompressedBytesMax: decompressedBytesMax(rules) })
   if ('fault' in rewritten) return malformedRecord(rewritten.index, rewritten.fault)
-  return validateBatch({ buffer: rewritten.buffer, at: 0, end: rewritten.buffer.length, nowMs: batch.nowMs }, rules)
+  const { buffer } = rewritten
+  const inspection = checkBatch({ buffer, at: 0, end: buffer.length, nowMs: batch.nowMs }, rules)
+  return inspection.kind === 'refused' ? inspection : { ...inspection, rewritten: inspection.rewritten ?? buffer }
 }
 
 /** The original batch fits into `max.message.bytes`. Recompressed with another codec it may be larger. */

@@ -27,8 +27,8 @@ import type { PartitionImage, Uuid } from '../../metadata/image/metadata-image.t
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
 import type { DisklessRecords } from '../diskless/diskless-records.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
-import { Acknowledgements, ignoreFailedWrite } from './acknowledgements.ts'
-import { type AppendRules, type BatchRefusal, type BatchVerdict, refuse, validateBatch } from './batch-validation.ts'
+import { Acknowledgements } from './acknowledgements.ts'
+import { type AppendRules, type BatchRefusal, refuse, type ValidBatch, validateBatch } from './batch-validation.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
@@ -78,8 +78,6 @@ export interface LeaderRoleOptions {
   /** Why nothing can be appended now; null if it can. */
   readonly refusal: () => ErrorName | null
 }
-
-type ValidBatch = Pick<Extract<BatchVerdict, { kind: 'valid' }>, 'buffer' | 'at' | 'logAppendTimeMs'>
 
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
 
@@ -139,7 +137,7 @@ export class LeaderRole {
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
     // Records of earlier terms count once they are synced, whatever their `acks`.
     const isAllSynced = log.syncedOffset === log.logEndOffset
-    if (!isAllSynced && log.isUsable) log.whenSynced().catch(ignoreFailedWrite)
+    if (!isAllSynced && log.isUsable) log.startSync()
     return new LeaderTerm(this.#image, {
       localId: this.#localBrokerId,
       localBrokerEpoch: this.#cluster.session.epoch,
@@ -210,6 +208,10 @@ export class LeaderRole {
     return this.#term.isUnderMinIsr(this.#rules.minInSyncReplicas)
   }
 
+  get rules(): AppendRules {
+    return this.#rules
+  }
+
   get producersWaiting(): number {
     return this.#acknowledgements.count
   }
@@ -217,9 +219,9 @@ export class LeaderRole {
   append(request: AppendRequest): AppendAnswer {
     const refusal = this.#refusalOf(request)
     if (refusal !== null) return refusal
-    const { buffer, at, end, unpacking, acks } = request
+    const { buffer, at, end, inspection, acks } = request
     const nowMs = this.#clock.wallMs()
-    const asked = { buffer, at, end, nowMs, scratch: this.#scratch, isInternal: acks === 'internal', unpacking }
+    const asked = { buffer, at, end, nowMs, scratch: this.#scratch, isInternal: acks === 'internal', inspection }
     const verdict = validateBatch(asked, this.#rules)
     if (verdict.kind === 'refused') return verdict
     return this.#diskless === null
@@ -274,13 +276,17 @@ export class LeaderRole {
     const append = (reference: Buffer): AppendResult => {
       const error = this.#isOver || this.#isResigned ? 'NOT_LEADER_OR_FOLLOWER' : this.#refusal()
       if (error !== null) return refuse(error)
-      const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, ...(guard && { guard }) }
+      const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, guard }
       const refusal = this.#refusalOf(later)
       if (refusal !== null) return refusal
       const isEarly = unlessFailing(() => objects.isEarly(reference, this.#log.producers))
       if (isEarly === null) return refuse('KAFKA_STORAGE_ERROR')
       if (isEarly) return refuse('OUT_OF_ORDER_SEQUENCE_NUMBER')
-      return this.#appendValid(later, { buffer: reference, at: 0, logAppendTimeMs }, this.#clock.wallMs())
+      return this.#appendValid(
+        later,
+        { kind: 'valid', buffer: reference, at: 0, logAppendTimeMs },
+        this.#clock.wallMs(),
+      )
     }
     const isTaken = objects.store({
       bytes: buffer.subarray(at, at + batchSize(buffer, at)),
@@ -396,15 +402,21 @@ export class LeaderRole {
     return this.#acknowledgements.whenRepeatedIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
   }
 
-  /** For a batch that was just appended. Has the high watermark look at it as soon as it is written. */
+  /** For a batch that was just appended. */
   #whenSafe(request: AppendRequest, baseOffset: number): Promise<void> | null {
-    const written = this.#log.whenWritten()
-    if (this.#watchedWrite !== written) {
-      this.#watchedWrite = written
-      // Before the producer's own reaction to the write: a producer that has its answer finds the record.
-      written.then(this.advance, ignoreFailedWrite)
-    }
+    // Without followers nothing depends on the write of a batch that is committed by its sync.
+    const isCommittedBySync = request.acks === -1 && !this.#log.settings.writeCaching
+    if (!isCommittedBySync || !this.#term.isAlone) this.#advanceWhenWritten()
     return this.#acknowledgements.whenSafe(request, baseOffset, this.#log)
+  }
+
+  #advanceWhenWritten(): void {
+    const written = this.#log.whenWritten()
+    if (this.#watchedWrite === written) return
+    this.#watchedWrite = written
+    // Before the producer's own reaction to the write: a producer that has its answer finds the record. The log has reported a
+    // failure to the partition.
+    written.then(this.advance, () => {})
   }
 
   /** The log is durable up to its `syncedOffset`. */
@@ -416,7 +428,7 @@ export class LeaderRole {
   /**
    * Moves the high watermark as far as the in-sync replicas allow, and answers the requests that waited for that. Everything
    * that may move the high watermark of a leader calls it:
-   * 1. a write of the log has ended (`#whenSafe`),
+   * 1. a write of the log has ended (`#advanceWhenWritten`),
    * 2. a sync of the log has ended (`synced`),
    * 3. a follower has fetched, and so confirmed what it has (`observeFollower`),
    * 4. a new image, perhaps with another in-sync set (`update`),

@@ -1,10 +1,9 @@
 /** Requests to the leader of a partition, and their results. Types only. */
 
 import type { WhenFull } from '../../log/read-lease.ts'
-import type { BatchRefusal } from './batch-validation.ts'
+import type { BatchRefusal, Inspection } from './batch-validation.ts'
 import type { StandingClaim } from './leader-term.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
-import type { UnpackedBytes } from './unpacked-bytes.ts'
 
 /**
  * `internal`: records of a coordinator. Like records with −1 they count for the high watermark once they are synced. Unlike those
@@ -18,13 +17,13 @@ export interface AppendRequest {
   readonly end: number
   readonly acks: Acks
   readonly timeoutMs: number
-  /** Shared by all batches of a request. Missing: only the limit of a single batch counts. */
-  readonly unpacking?: UnpackedBytes
+  /** The result of `inspectBatch` with the leader's `rules`. Missing: the leader inspects the batch. */
+  readonly inspection?: Inspection | undefined
   /**
    * For a batch that may begin a transaction on this partition: the answer of the transaction coordinator. Missing if the
    * batch is in no transaction, or in an open one.
    */
-  readonly guard?: TransactionGuard | 'none needed'
+  readonly guard?: TransactionGuard | 'none needed' | undefined
   /** The batch would be written again after a power failure, so its sync may wait a little for further batches. */
   readonly maySyncLater?: boolean
 }

@@ -8,23 +8,40 @@ const FREE_BYTES = 512 * 1024 * 1024
 /** What it may unpack beyond that, for each byte of its batches. */
 const BYTES_FOR_EACH = 100
 
-export class UnpackedBytes {
-  #left: number
-  #isFirst = true
+export interface UnpackingLimit {
+  /** What the next batch, of this size, may unpack to. At least 1. */
+  allowedFor(batchBytes: number): number
+  /** Also called with what was unpacked of a batch that turned out too large. */
+  unpacked(bytes: number): void
+}
 
-  constructor(freeBytes = FREE_BYTES) {
-    this.#left = freeBytes
+/** The sizes of the batches so far, before and after decompression. Plain data, so that another thread can continue. */
+export interface UnpackedSoFar {
+  readonly packedBytes: number
+  readonly unpackedBytes: number
+}
+
+export const NOTHING_UNPACKED: UnpackedSoFar = { packedBytes: 0, unpackedBytes: 0 }
+
+export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
+  packedBytes: number
+  unpackedBytes: number
+  readonly #freeBytes: number
+
+  constructor(soFar: UnpackedSoFar, freeBytes = FREE_BYTES) {
+    this.packedBytes = soFar.packedBytes
+    this.unpackedBytes = soFar.unpackedBytes
+    this.#freeBytes = freeBytes
   }
 
-  /** What the next batch, of this size, may unpack to. The first batch has only the limit of a single batch. */
+  /** The first batch has only the limit of a single batch. */
   allowedFor(batchBytes: number): number {
-    this.#left += batchBytes * BYTES_FOR_EACH
-    return this.#isFirst ? Number.POSITIVE_INFINITY : Math.max(0, this.#left)
+    this.packedBytes += batchBytes
+    if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY
+    return Math.max(1, this.#freeBytes + this.packedBytes * BYTES_FOR_EACH - this.unpackedBytes)
   }
 
-  /** Also counts what was unpacked of a batch that turned out too large. */
   unpacked(bytes: number): void {
-    this.#isFirst = false
-    this.#left -= bytes
+    this.unpackedBytes += bytes
   }
 }

@@ -1,0 +1,171 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ByteBudget } from '@ottla/base/byte-budget.ts'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { JobError, type Threads } from '@ottla/base/threads/threads.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { sealCrc } from '@ottla/protocol/records/batch.ts'
+import { CODECS, type Codec } from '@ottla/protocol/records/compression.ts'
+import { memoryInspector } from '../../testing/memory-inspector.ts'
+import { batchOf, NOW_MS } from '../../testing/still-world.ts'
+import type { BatchInspectorOptions, InspectedCopy } from './batch-inspector.ts'
+import { type AppendRules, inspectBatch } from './batch-validation.ts'
+
+const RULES: AppendRules = {
+  maxMessageBytes: 1_048_588,
+  maxDecompressedMessageBytes: 2_147_483_639,
+  segmentBytes: 1_073_741_824,
+  compacted: false,
+  timestampType: 'CreateTime',
+  timestampBeforeMaxMs: 3_600_000,
+  timestampAfterMaxMs: 3_600_000,
+  compression: 'producer',
+  compressionLevel: undefined,
+}
+
+function open(options: Partial<BatchInspectorOptions> = {}) {
+  const time = new FakeTime({ wallMs: NOW_MS })
+  const frames = new ByteBudget('request frames', 1000)
+  const inspector = memoryInspector(time, { frames, ...options })
+  const payer = {
+    chargedMs: 0,
+    charge(ms: number) {
+      this.chargedMs += ms
+    },
+  }
+  return { time, frames, inspector, payer, begin: () => inspector.begin(payer) }
+}
+
+function whole(buffer: Buffer) {
+  return { buffer, at: 0, end: buffer.length }
+}
+
+function zeros(codec: Codec, bytes: number) {
+  return whole(batchOf({ codec, records: [{ value: Buffer.alloc(bytes) }] }))
+}
+
+function later(inspection: unknown): Promise<InspectedCopy> {
+  assert.ok(inspection instanceof Promise, 'The batch goes to the thread')
+  return inspection
+}
+
+test('a batch without a codec is left to its leader, however large it is', () => {
+  assert.equal(open().begin().inspect(zeros('none', 1_000_000), { rules: RULES }), null)
+})
+
+for (const codec of CODECS.slice(1)) {
+  test(`${codec}: a small batch is inspected at once, and one that unpacks to megabytes in the thread`, async () => {
+    const { time, begin, payer } = open()
+    const inspected = { kind: 'inspected', rewritten: null, maxTimestamp: NOW_MS }
+    assert.deepEqual(begin().inspect(zeros(codec, 10_000), { rules: RULES }), inspected)
+    assert.equal(payer.chargedMs, 0)
+    const large = zeros(codec, 5_000_000)
+    const sent = Buffer.from(large.buffer)
+    const waiting = later(begin().inspect(large, { rules: RULES }))
+    // The connection reads its next request into this memory.
+    large.buffer.fill(0)
+    assert.deepEqual(await time.until(waiting), { ...whole(sent), inspection: inspected })
+    assert.ok(payer.chargedMs > 0)
+  })
+}
+
+test('the thread comes to the same result as the event loop, for good and bad batches and all codecs', async () => {
+  const { time, begin } = open()
+  const random = seededRandom('inspections')
+  const kinds = new Set<string>()
+  for (let i = 0; i < 60; i++) {
+    const value = Buffer.concat([random.bytes(random.below(100)), Buffer.alloc(4_100_000)])
+    const records = [{ value, timestampMs: NOW_MS + random.below(5_000_000) }, { key: random.below(2) ? 'k' : null }]
+    const buffer = batchOf({ codec: CODECS[1 + random.below(4)]!, records })
+    if (random.below(5) === 0) {
+      buffer[buffer.length - 1 - random.below(20)]! ^= 0xff
+      if (random.below(2) === 0) sealCrc(buffer, 0)
+    }
+    const compression = random.below(2) === 0 ? 'producer' : CODECS[random.below(5)]!
+    const rules: AppendRules = { ...RULES, maxMessageBytes: 5_000_000, compression, compacted: random.below(4) === 0 }
+    const expected = inspectBatch({ ...whole(buffer), nowMs: NOW_MS }, rules)
+    const answer = begin().inspect(whole(buffer), { rules })
+    assert.deepEqual(answer instanceof Promise ? (await time.until(answer)).inspection : answer, expected, `batch ${i}`)
+    kinds.add(expected.kind === 'refused' ? expected.error : `rewritten: ${expected.rewritten !== null}`)
+  }
+  assert.equal(kinds.size, 5, [...kinds].join())
+})
+
+test('a batch that the topic compresses goes to the thread unless it is tiny', () => {
+  const leader = { rules: { ...RULES, compression: 'gzip' as const } }
+  const { begin } = open()
+  assert.ok(!(begin().inspect(zeros('none', 1000), leader) instanceof Promise))
+  assert.ok(begin().inspect(zeros('none', 100_000), leader) instanceof Promise)
+})
+
+test('many small batches in one turn go to the thread from some batch on, and the next turn has time again', async () => {
+  const { time, begin } = open()
+  const batch = zeros('gzip', 100_000)
+  const answers = Array.from({ length: 100 }, () => begin().inspect(batch, { rules: RULES }))
+  const atOnce = answers.findIndex((answer) => answer instanceof Promise)
+  assert.ok(atOnce > 10 && atOnce < 50, `${atOnce} batches`)
+  await time.until(Promise.all(answers.slice(atOnce).map(later)))
+  assert.ok(!(begin().inspect(batch, { rules: RULES }) instanceof Promise))
+})
+
+test('a later batch of the request for the same partition waits too, and one for another partition does not', async () => {
+  const { time, begin } = open()
+  const [request, leader] = [begin(), { rules: RULES }]
+  const order: string[] = []
+  const first = later(request.inspect(zeros('zstd', 5_000_000), leader)).then(() => order.push('first'))
+  const second = later(request.inspect(zeros('none', 10), leader)).then(() => order.push('second'))
+  assert.equal(request.inspect(zeros('none', 10), { rules: RULES }), null)
+  await time.until(Promise.all([first, second]))
+  assert.deepEqual(order, ['first', 'second'])
+})
+
+test('requests take turns in the thread, and their copies are part of the memory for requests meanwhile', async () => {
+  const { time, begin, frames } = open()
+  const [long, short] = [zeros('zstd', 12_000_000), zeros('zstd', 5_000_000)]
+  const order: string[] = []
+  const request = begin()
+  const waiting = [1, 2, 3].map(() => later(request.inspect(long, { rules: RULES })).then(() => order.push('long')))
+  waiting.push(later(begin().inspect(short, { rules: RULES })).then(() => order.push('short')))
+  assert.equal(frames.usedBytes, 3 * long.end + short.end)
+  await time.until(Promise.all(waiting))
+  assert.deepEqual([order, frames.usedBytes], [['long', 'short', 'long', 'long'], 0])
+})
+
+test('the limit of a request holds over all its jobs', async () => {
+  const { time, begin } = open()
+  const [request, batch] = [begin(), zeros('zstd', 60 * 1024 * 1024)]
+  const waiting = Array.from({ length: 10 }, () => later(request.inspect(batch, { rules: RULES })))
+  const kinds = (await time.until(Promise.all(waiting))).map(({ inspection }) => inspection.kind)
+  assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
+})
+
+test('without a thread the event loop inspects the batches, the log says so once, and the thread is tried again', async () => {
+  let runs = 0
+  const threads: Threads = {
+    run: () => Promise.reject(new JobError(`Thread ${++runs} has ended`, { code: null })),
+    [Symbol.asyncDispose]: async () => {},
+  }
+  const logger = new MemoryLogger()
+  const { time, begin } = open({ threads, logger })
+  const inspect = async () => {
+    const { inspection } = await time.until(later(begin().inspect(zeros('lz4', 5_000_000), { rules: RULES })))
+    assert.equal(inspection.kind, 'inspected')
+  }
+  await inspect()
+  await inspect()
+  assert.deepEqual([runs, logger.lines.length], [1, 1])
+  await time.run(60_000)
+  await inspect()
+  assert.equal(runs, 2)
+})
+
+test('when the broker stops, the producers of waiting batches are told to look for another leader', async () => {
+  const logger = new MemoryLogger()
+  const { time, begin, inspector, frames } = open({ logger })
+  const waiting = later(begin().inspect(zeros('lz4', 5_000_000), { rules: RULES }))
+  await time.until(inspector[Symbol.asyncDispose]())
+  const { inspection } = await time.until(waiting)
+  assert.equal(inspection.kind === 'refused' && inspection.error, 'NOT_LEADER_OR_FOLLOWER')
+  assert.deepEqual([frames.usedBytes, logger.lines], [0, []])
+})

@@ -1,0 +1,246 @@
+/**
+ * Decides where the batches of producers are decompressed and compressed, and owns the thread for that (inspection-job.ts).
+ *
+ * The way to the thread and back costs 2 ms of processor time for a megabyte. So a batch stays on the event loop if its codecs take no
+ * longer, and if codecs have not taken much of this turn yet. All other batches are copied, and the memory for requests includes the copies. The thread gets a part of one
+ * request at a time, so that requests take turns.
+ *
+ * A batch that needs no codec is left to its leader: to copy it for the thread would take longer than its checksum.
+ */
+import type { ByteBudget } from '@ottla/base/byte-budget.ts'
+import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Threads } from '@ottla/base/threads/threads.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Timers } from '@ottla/base/time/timers.ts'
+import { batchAttributes, compressionOf } from '@ottla/protocol/records/batch.ts'
+import { codecOf, Scratch } from '@ottla/protocol/records/compression.ts'
+import { type AppendRules, type Inspection, inspectBatch, refuse } from './batch-validation.ts'
+import {
+  asBuffer,
+  type InspectionInput,
+  type InspectionResult,
+  inspect,
+  inspectionJob,
+  msPerByte,
+} from './inspection-job.ts'
+import { NOTHING_UNPACKED } from './unpacked-bytes.ts'
+
+/** The estimated time of codecs on the event loop: for one batch, and for all batches of a turn. */
+const BATCH_MS_MAX = 2
+const TURN_MS_MAX = 8
+/** A job gets no further batch of a request once it has so many bytes. */
+const JOB_BYTES_MAX = 1024 * 1024
+/** After the thread has failed, the event loop does its work for so long. */
+const THREAD_RETRY_MS = 60_000
+
+export interface BatchInspectorOptions {
+  /** The inspector disposes them. */
+  readonly threads: Threads
+  /** The memory for requests. */
+  readonly frames: Pick<ByteBudget, 'takeNow' | 'give'>
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+}
+
+/** One whole batch in [at, end) of the buffer. */
+interface Batch {
+  readonly buffer: Buffer
+  readonly at: number
+  readonly end: number
+}
+
+/** A copy of a batch, which belongs to the caller. */
+export interface InspectedCopy extends Batch {
+  readonly inspection: Inspection
+}
+
+/** The leader of a partition. */
+interface Leader {
+  readonly rules: AppendRules
+}
+
+/** The client of a request. */
+interface Payer {
+  charge(ms: number): void
+}
+
+export class BatchInspector implements AsyncDisposable {
+  readonly #options: BatchInspectorOptions
+  readonly #scratch = new Scratch()
+  readonly #stop = new AbortController()
+  /** The estimated time that codecs have taken in this turn. */
+  #turnMs = 0
+  #threadFailedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: BatchInspectorOptions) {
+    this.#options = options
+  }
+
+  /** For one Produce request. */
+  begin(payer: Payer): RequestInspections {
+    return new RequestInspections(this, { payer, options: this.#options })
+  }
+
+  /** Null if the batch would take too long on the event loop. */
+  inspectAtOnce({ buffer, at, end }: Batch, rules: AppendRules): Inspection | null {
+    const { clock, timers } = this.#options
+    const byteMs = msPerByte({ buffer, at }, rules)
+    const bytesMax = Math.floor(BATCH_MS_MAX / byteMs)
+    if (this.#turnMs >= TURN_MS_MAX || expectedBytes({ buffer, at, end }) > bytesMax) return null
+    let bytes = end - at
+    const unpacking = {
+      allowedFor: () => bytesMax,
+      unpacked: (unpackedBytes: number) => {
+        bytes = Math.max(bytes, unpackedBytes)
+      },
+    }
+    const asked = { buffer, at, end, nowMs: clock.wallMs(), scratch: this.#scratch, unpacking }
+    const inspection = inspectBatch(asked, rules)
+    if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
+    this.#turnMs += bytes * byteMs
+    // The batch may be too large for the event loop only. The thread applies the real limits.
+    return inspection.kind === 'refused' && inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
+  }
+
+  readonly #endTurn = (): void => {
+    this.#turnMs = 0
+  }
+
+  /** Null if the broker stops. Rejects only by a bug. */
+  async runJob(input: InspectionInput): Promise<InspectionResult | null> {
+    const { threads, clock, timers } = this.#options
+    const { signal } = this.#stop
+    if (!signal.aborted && clock.monotonicMs() >= this.#threadFailedMs + THREAD_RETRY_MS) {
+      const options = { signal, onReport: () => {}, costPerSecondMax: Number.POSITIVE_INFINITY }
+      const result = await threads.run(inspectionJob, input, options).catch((error) => this.#threadFailed(error))
+      if (result !== null) return result
+    }
+    if (signal.aborted) return null
+    // Other clients are served between two jobs.
+    await timers.sleep(0)
+    const steps = inspect(input)
+    for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
+  }
+
+  /** For example in a program whose bundler has left out the file of the thread. */
+  #threadFailed(error: unknown): null {
+    const { clock, logger } = this.#options
+    const nowMs = clock.monotonicMs()
+    if (this.#stop.signal.aborted || nowMs < this.#threadFailedMs + THREAD_RETRY_MS) return null
+    this.#threadFailedMs = nowMs
+    logger.warn(
+      'The thread for compressed batches has failed, so they delay other requests for a minute: if this repeats, please report this error',
+      { error },
+    )
+    return null
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort()
+    await this.#options.threads[Symbol.asyncDispose]()
+  }
+}
+
+interface WaitingBatch {
+  readonly bytes: Buffer
+  readonly rules: AppendRules
+  readonly inspected: Deferred<InspectedCopy>
+}
+
+export class RequestInspections {
+  readonly #inspector: BatchInspector
+  readonly #payer: Payer
+  readonly #options: BatchInspectorOptions
+  readonly #waiting: WaitingBatch[] = []
+  /** The leaders with a batch that went to the thread; null if there is none. Later batches for them must not overtake it. */
+  #delayed: Set<Leader> | null = null
+  #unpacked = NOTHING_UNPACKED
+
+  constructor(inspector: BatchInspector, { payer, options }: { payer: Payer; options: BatchInspectorOptions }) {
+    this.#inspector = inspector
+    this.#payer = payer
+    this.#options = options
+  }
+
+  /** Null if the batch needs no codec, or if this broker does not lead its partition. Promises settle in the order of the calls. */
+  inspect(batch: Batch, leader: Leader | null): Inspection | Promise<InspectedCopy> | null {
+    if (leader === null) return null
+    const { rules } = leader
+    if (this.#delayed?.has(leader) !== true) {
+      if (msPerByte(batch, rules) === 0) return null
+      const inspection = this.#inspector.inspectAtOnce(batch, rules)
+      if (inspection !== null) return inspection
+    }
+    this.#delayed ??= new Set()
+    this.#delayed.add(leader)
+    const bytes = Buffer.from(batch.buffer.subarray(batch.at, batch.end))
+    this.#options.frames.takeNow(bytes.length)
+    const inspected = deferred<InspectedCopy>()
+    if (this.#waiting.push({ bytes, rules, inspected }) === 1) this.#options.timers.soon(() => void this.#inspectAll())
+    return inspected.promise
+  }
+
+  async #inspectAll(): Promise<void> {
+    try {
+      while (this.#waiting.length > 0) {
+        const inspections = await this.#inspectSome()
+        for (const [i, { bytes, inspected }] of this.#take(inspections.length).entries()) {
+          inspected.resolve({ buffer: bytes, at: 0, end: bytes.length, inspection: inspections[i]! })
+        }
+      }
+    } catch (error) {
+      for (const { inspected } of this.#take(this.#waiting.length)) inspected.reject(error)
+    }
+  }
+
+  /** The inspections of the first waiting batches. */
+  async #inspectSome(): Promise<Inspection[]> {
+    const batches: InspectionInput['batches'][number][] = []
+    for (let total = 0; total < JOB_BYTES_MAX && batches.length < this.#waiting.length; ) {
+      const { bytes, rules } = this.#waiting[batches.length]!
+      batches.push({ bytes, rules: onlyAppendRules(rules) })
+      total += bytes.length
+    }
+    const result = await this.#inspector.runJob({
+      batches,
+      nowMs: this.#options.clock.wallMs(),
+      unpacked: this.#unpacked,
+    })
+    if (result === null) return this.#waiting.map(() => refuse('NOT_LEADER_OR_FOLLOWER'))
+    this.#unpacked = result.unpacked
+    this.#payer.charge(result.estimatedMs)
+    return result.inspections.map((one) =>
+      one.kind === 'refused' || one.rewritten === null ? one : { ...one, rewritten: asBuffer(one.rewritten) },
+    )
+  }
+
+  #take(count: number): WaitingBatch[] {
+    const taken = this.#waiting.splice(0, count)
+    this.#options.frames.give(taken.reduce((sum, { bytes }) => sum + bytes.length, 0))
+    return taken
+  }
+}
+
+/** What the batch probably unpacks to. It saves an attempt on the event loop, and nothing relies on it. */
+function expectedBytes({ buffer, at, end }: Batch): number {
+  const isGzip = codecOf(compressionOf(batchAttributes(buffer, at))) === 'gzip'
+  // gzip ends with the uncompressed size.
+  return Math.max(end - at, isGzip ? buffer.readUInt32LE(end - 4) : 0)
+}
+
+/** The rules of a partition have more fields, which need not be copied to the thread. */
+function onlyAppendRules(rules: AppendRules): AppendRules {
+  return {
+    maxMessageBytes: rules.maxMessageBytes,
+    maxDecompressedMessageBytes: rules.maxDecompressedMessageBytes,
+    segmentBytes: rules.segmentBytes,
+    compacted: rules.compacted,
+    timestampType: rules.timestampType,
+    timestampBeforeMaxMs: rules.timestampBeforeMaxMs,
+    timestampAfterMaxMs: rules.timestampAfterMaxMs,
+    compression: rules.compression,
+    compressionLevel: rules.compressionLevel,
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * The job that inspects batches of one Produce request in another thread, and the estimate of how long codecs take.
+ * batch-inspector.ts decides which batches the job gets.
+ */
+import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import type { JobStep, ThreadJob } from '@ottla/base/threads/threads.ts'
+import { batchAttributes, compressionOf } from '@ottla/protocol/records/batch.ts'
+import { type Codec, codecOf, Scratch } from '@ottla/protocol/records/compression.ts'
+import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
+import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
+
+/** After so much estimated time the job ends, so that the requests of other connections get the thread. */
+const JOB_MS_MAX = 10
+/** Rough times for a million uncompressed bytes. The work is estimated, not measured, so that a run follows from its seed. */
+const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.5, snappy: 0.5, zstd: 1, gzip: 3 }
+const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
+
+export interface InspectionInput {
+  /** Each holds exactly one batch. */
+  readonly batches: readonly { readonly bytes: Uint8Array; readonly rules: AppendRules }[]
+  readonly nowMs: number
+  readonly unpacked: UnpackedSoFar
+}
+
+export interface InspectionResult {
+  /** Of the first batches, and of one at least. A Buffer arrives as a Uint8Array in another thread. */
+  readonly inspections: readonly Inspection[]
+  readonly unpacked: UnpackedSoFar
+  readonly estimatedMs: number
+}
+
+export const inspectionJob: ThreadJob<InspectionInput, never, InspectionResult> = {
+  moduleUrl: new URL('./inspection-job.ts', import.meta.url).href,
+  exportName: 'inspect',
+  run: inspect,
+}
+
+export function* inspect({ batches, nowMs, unpacked }: InspectionInput): Generator<JobStep<never>, InspectionResult> {
+  const [unpacking, scratch] = [new UnpackedBytes(unpacked), new Scratch()]
+  const inspections: Inspection[] = []
+  let estimatedMs = 0
+  for (const { bytes, rules } of batches) {
+    if (estimatedMs >= JOB_MS_MAX) break
+    if (inspections.length > 0) yield { cost: 0 }
+    const [buffer, before] = [asBuffer(bytes), unpacking.unpackedBytes]
+    inspections.push(inspectBatch({ buffer, at: 0, end: buffer.length, nowMs, scratch, unpacking }, rules))
+    estimatedMs += Math.max(buffer.length, unpacking.unpackedBytes - before) * msPerByte({ buffer, at: 0 }, rules)
+  }
+  scratch.freeLast()
+  freeBuffer(scratch.buffer)
+  const { packedBytes, unpackedBytes } = unpacking
+  return { inspections, unpacked: { packedBytes, unpackedBytes }, estimatedMs }
+}
+
+/** The estimated time that codecs take for each uncompressed byte of the batch. 0 if it needs no codec, or names an unknown one. */
+export function msPerByte({ buffer, at }: { buffer: Buffer; at: number }, { compression }: AppendRules): number {
+  const codec = codecOf(compressionOf(batchAttributes(buffer, at)))
+  if (codec === undefined) return 0
+  const isKept = compression === 'producer' || compression === codec
+  return (UNPACK_MS[codec] + (isKept ? 0 : PACK_MS[compression])) / 1_000_000
+}
+
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
