@@ -106,6 +106,11 @@ export class JournaledRounds {
     }
   }
 
+  /** As `Journal.noteDue`. */
+  noteDue(isDue: boolean): void {
+    this.#journal.noteDue(isDue)
+  }
+
   /** The log's own files have everything. */
   settled(): void {
     this.#journal.settled(this.#name)

@@ -186,8 +186,14 @@ export class LogWriter {
   }
 
   #askForRound(): void {
-    this.#isRoundDue = true
+    this.#setRoundDue(true)
     this.#askForTurn()
+  }
+
+  #setRoundDue(isDue: boolean): void {
+    if (this.#isRoundDue === isDue) return
+    this.#isRoundDue = isDue
+    this.journaling?.noteDue(isDue)
   }
 
   #whenNextRoundEnds(): Promise<void> {
@@ -250,6 +256,7 @@ export class LogWriter {
     this.#nextRound?.reject(failure)
     this.#written = null
     this.#nextRound = null
+    this.#setRoundDue(false)
     this.#state.observer?.failed(failure)
   }
 
@@ -277,6 +284,7 @@ export class LogWriter {
     this.#state.failure ??= new LogOfflineError(`Cannot use "${this.#options.directory}": the log is closed`)
     this.#written?.reject(this.#state.failure)
     this.#nextRound?.reject(this.#state.failure)
+    this.#setRoundDue(false)
     this.#pending = []
     this.#pendingBytes = 0
     await this.idle()
@@ -341,7 +349,7 @@ export class LogWriter {
     if (this.#state.failure !== null) return
     const end = this.journaling?.begin() ?? null
     const round = { waiting: this.#nextRound, mark, offset: this.#writtenOffset, end }
-    this.#isRoundDue = false
+    this.#setRoundDue(false)
     this.#nextRound = null
     this.#round = round
     const journaled = this.#appendToJournal(end)

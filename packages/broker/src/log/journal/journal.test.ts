@@ -652,3 +652,14 @@ test('a log gets its answer also if others leave the journal while it begins a f
     assert.equal(count, answers.length, `${steps} steps`)
   }
 })
+
+test('batches are not even copied while the disk can sync the files of all logs that are due', async () => {
+  const world = new World()
+  world.syncs = new SyncQueue(world.process, { concurrency: 2 })
+  const journal = await world.open({ ownSyncsMax: Number.POSITIVE_INFINITY })
+  const areWorth = [true, true, false].map((isDue) => {
+    journal.noteDue(isDue)
+    return journal.isWorth(100)
+  })
+  assert.deepEqual(areWorth, [false, true, false])
+})

@@ -89,6 +89,8 @@ export class Journal {
   /** The file that is written to, its key, and where the next group begins. */
   #current: { readonly file: DiskFile; readonly key: Buffer; position: number } | null = null
   #groupNumber = 0
+  /** The logs whose next round of syncing is due and has not begun. */
+  #dueLogs = 0
   #isOn: boolean
 
   private constructor(options: JournalOptions) {
@@ -121,10 +123,19 @@ export class Journal {
     return this.#files.count === 0
   }
 
-  /** Whether a log with so many new bytes should write them twice, rather than sync its own file. */
+  /** The next round of a log has become due, or is not due any more. */
+  noteDue(isDue: boolean): void {
+    this.#dueLogs += isDue ? 1 : -1
+    assert(this.#dueLogs >= 0, 'A round is due before it begins')
+  }
+
+  /** Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. */
   isWorth(bytes: number): boolean {
-    if (bytes <= this.#rangeBytesMax) return true
     const { syncs, directory } = this.#options
+    // `#isNeedless` would come to the same result, but only after the batches were copied.
+    const logs = 1 + this.#dueLogs
+    if (this.#next === null && logs <= this.#ownSyncsMax && syncs.turnsFor(logs, directory) <= 1) return false
+    if (bytes <= this.#rangeBytesMax) return true
     return bytes <= BUSY_RANGE_BYTES_MAX && syncs.turnsFor(1, directory) > BUSY_TURNS
   }
 
