@@ -121,9 +121,9 @@ const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Puts what a start loads into four files, because each file costs a start almost a millisecond. The thread of the metadata store loads
- * the first, the command line and other threads load the first three. Each file takes what its modules import, unless an earlier file
- * has it.
+ * Puts what a start loads into five files, because each file costs a start almost a millisecond. The thread of the metadata store loads
+ * the first, the command line and other threads load the first three. The fourth is enough to start that thread, which then gets ready
+ * while the last is loaded. Each file takes what its modules import, unless an earlier file has it.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD], holds: () => true },
@@ -133,6 +133,7 @@ const START_FILES = [
     entries: STARTED,
     holds: (id: string) => id.startsWith(join(BROKER, 'log/')) || id === INSPECTION_JOB,
   },
+  { name: 'start-up', entries: [COMMAND.start], holds: () => true },
   { name: 'broker-core', entries: STARTED, holds: () => true },
 ].map(({ name, entries, holds }) => ({
   debugName: name,
