@@ -5,6 +5,7 @@
  * The random moments come from a seed. The speed of the machine does not, so two runs with one seed are not identical.
  */
 import assert from 'node:assert/strict'
+import { readdirSync } from 'node:fs'
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { BrokerProcess, type BrokerProcessOptions } from '../broker-process.ts'
@@ -22,6 +23,7 @@ export const UP_MS_MAX_DEFAULT = 150
 /** One of this many starts is killed at a random moment. */
 const STARTS_PER_CUT = 4
 const START_MS_MAX = 200
+const JOURNAL_PREFIX = '.ottla_journal_'
 
 export interface CrashRunOptions {
   readonly dataDir: string
@@ -44,6 +46,9 @@ export interface CrashSummary {
   readonly kills: number
   /** The number of kills before the broker was ready. */
   readonly killsWhileStarting: number
+  /** The number of kills that left a journal, and of those that left a later file of it than the first. */
+  readonly killsWithJournal: number
+  readonly killsAfterTurn: number
   /** What the kills have taken from segments and journal. */
   readonly bytesLost: number
   /** Records acknowledged with acks=all, by producer. */
@@ -73,6 +78,8 @@ class CrashRun implements AsyncDisposable {
   #broker: BrokerProcess
   #kills = 0
   #killsWhileStarting = 0
+  #killsWithJournal = 0
+  #killsAfterTurn = 0
   #bytesLost = 0
 
   static async start(options: CrashRunOptions): Promise<CrashRun> {
@@ -122,6 +129,8 @@ class CrashRun implements AsyncDisposable {
     return {
       kills: this.#kills,
       killsWhileStarting: this.#killsWhileStarting,
+      killsWithJournal: this.#killsWithJournal,
+      killsAfterTurn: this.#killsAfterTurn,
       bytesLost: this.#bytesLost,
       acknowledged,
     }
@@ -158,6 +167,9 @@ class CrashRun implements AsyncDisposable {
   async #kill(broker: BrokerProcess): Promise<void> {
     await broker.kill()
     this.#kills++
+    const journal = readdirSync(this.#launch.dataDir).filter((name) => name.startsWith(JOURNAL_PREFIX))
+    if (journal.length > 0) this.#killsWithJournal++
+    if (journal.some((name) => !name.startsWith(`${JOURNAL_PREFIX}1_`))) this.#killsAfterTurn++
     this.#bytesLost += this.#power?.fail() ?? 0
   }
 

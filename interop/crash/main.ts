@@ -77,7 +77,9 @@ function progress(summary: CrashSummary): void {
   else if (summary.kills % 20 === 0) process.stdout.write(`${described(summary)}\n`)
 }
 
-function described({ kills, killsWhileStarting, bytesLost, acknowledged }: CrashSummary): string {
+function described(summary: CrashSummary): string {
+  const { kills, killsWhileStarting, killsWithJournal, killsAfterTurn, bytesLost, acknowledged } = summary
+  const moments = `${killsWhileStarting} while starting, ${killsWithJournal} with a journal, ${killsAfterTurn} after its first file`
   const counts = Object.entries(acknowledged).map(([name, count]) => `${count} of ${name}`)
-  return `${kills} kills (${killsWhileStarting} while starting), ${bytesLost} bytes lost, acknowledged records: ${counts.join(', ')}`
+  return `${kills} kills (${moments}), ${bytesLost} bytes lost, acknowledged records: ${counts.join(', ')}`
 }
