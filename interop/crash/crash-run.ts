@@ -143,8 +143,9 @@ class CrashRun implements AsyncDisposable {
     await this.#kill(this.#broker)
     while (this.#kills < this.#killsMax && this.#random.below(STARTS_PER_CUT) === 0) await this.#cutStart()
     this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
-    for (const producer of this.#producers) producer.brokerIsBack()
+    // Under load the check would take longer than the broker is meant to run.
     await this.#eachLane((lane, connection) => lane.check(connection))
+    for (const producer of this.#producers) producer.brokerIsBack()
   }
 
   /**

@@ -15,6 +15,7 @@ import { TempDirectory } from '../temp-directory.ts'
 import { type CrashSummary, crashRun, PARTITIONS_DEFAULT, UP_MS_MAX_DEFAULT } from './crash-run.ts'
 
 const KILLS_DEFAULT = 200
+const REPORT_KILLS = 20
 const PRODUCERS = ['raw', 'confluent'] as const
 type ProducerName = (typeof PRODUCERS)[number]
 
@@ -40,6 +41,7 @@ if (producers.includes('confluent')) {
   if (skip !== undefined) throw new Error(`Cannot run librdkafka: ${skip}; or choose --producers raw`)
 }
 
+let nextReport = REPORT_KILLS
 const directory = new TempDirectory('crash', { keep: values.keep })
 process.stdout.write(`seed "${values.seed}", data in ${directory.path}\n`)
 try {
@@ -74,7 +76,10 @@ function producerNamed(text: string): ProducerName {
 
 function progress(summary: CrashSummary): void {
   if (process.stdout.isTTY) process.stdout.write(`\r${described(summary)}`)
-  else if (summary.kills % 20 === 0) process.stdout.write(`${described(summary)}\n`)
+  else if (summary.kills >= nextReport) {
+    nextReport += REPORT_KILLS
+    process.stdout.write(`${described(summary)}\n`)
+  }
 }
 
 function described(summary: CrashSummary): string {
