@@ -198,7 +198,9 @@ export class MemoryConnection implements Connection {
     this.#sendWhatFits(this.#writesMade - this.#writesDue)
     this.#deliver()
     if (this.#writes.length > 0 && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) this.schedule()
-    if (this.#isEnded && this.#writes.length === 0 && this.#inFlight.length === 0) this.#finish()
+    // A paused peer notices the end when it resumes.
+    const isNoticed = this.#peer.#isClosed || !this.#peer.#isPaused
+    if (this.#isEnded && isNoticed && this.#writes.length === 0 && this.#inFlight.length === 0) this.#finish()
   }
 
   /** Sends all writes except the newest `underWay`, which are still delayed. */

@@ -249,6 +249,26 @@ function backPressure(makeNetwork: () => Network): void {
 }
 
 function closing(makeNetwork: () => Network): void {
+  test('a connection that pauses at the last byte of its peer closes only when it resumes', () =>
+    joined(makeNetwork(), async ({ client, server }) => {
+      const { onData } = server.connection.handlers
+      server.connection.handlers.onData = (bytes) => {
+        server.connection.pause()
+        onData(bytes)
+      }
+      void client.write('r')
+      client.connection.end()
+      await server.reads(1)
+      // Another connection opens and closes meanwhile.
+      await joined(makeNetwork(), async (others) => {
+        others.client.connection.end()
+        await others.server.closed()
+      })
+      assert.equal(server.closes, 0)
+      server.connection.resume()
+      await server.closed()
+    }))
+
   test('end sends what was written, then both ends close without an error, once', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(2_000_000, 'd')

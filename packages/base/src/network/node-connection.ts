@@ -27,6 +27,8 @@ export class ConnectionOnSocket implements Connection {
   #isEnding = false
   /** `received` returns this to Node's `onread`. Otherwise Node would continue with bytes that the kernel already has. */
   #isPaused = false
+  /** Set if the peer has closed its direction while this connection is paused. */
+  #closeOnResume: (() => void) | null = null
 
   attach(socket: Socket, readsByEvents: boolean, carrier = socket): void {
     this.#socket = socket
@@ -43,6 +45,18 @@ export class ConnectionOnSocket implements Connection {
       this.handlers.onClose(this.#error)
     })
     if (readsByEvents) socket.on('data', (bytes: Buffer) => this.received(bytes))
+  }
+
+  /**
+   * Calls `close` when the peer has closed its direction, but not while the connection is paused: its owner may keep requests that it has
+   * not handled yet, and would drop them.
+   */
+  closeAfterPeer(close: () => void): void {
+    this.#socket.allowHalfOpen = true
+    this.#socket.once('end', () => {
+      if (this.#isPaused) this.#closeOnResume = close
+      else close()
+    })
   }
 
   /** Starts reading, unless the owner has called `pause` already. */
@@ -97,6 +111,9 @@ export class ConnectionOnSocket implements Connection {
   resume(): void {
     this.#isPaused = false
     this.#socket.resume()
+    const close = this.#closeOnResume
+    this.#closeOnResume = null
+    close?.()
   }
 
   /**

@@ -120,14 +120,10 @@ export class NodeNetwork implements Network {
     const connection = new ConnectionOnSocket()
     const reading =
       this.#readBuffers === null ? null : withReusedBuffer(socket, this.#onread(connection, this.#readBuffers))
-    this.#closeAfterPeer(reading ?? socket)
     connection.attach(reading ?? socket, reading === null)
+    // Node itself would close all connections of one turn at once.
+    connection.closeAfterPeer(() => this.#closings.add(() => (reading ?? socket).end()))
     return connection
-  }
-
-  /** Node itself would close all connections of one turn at once. */
-  #closeAfterPeer(socket: net.Socket): void {
-    socket.once('end', () => this.#closings.add(() => socket.end()))
   }
 
   #onread(connection: ConnectionOnSocket, buffers: ReadBuffers): net.OnReadOpts {

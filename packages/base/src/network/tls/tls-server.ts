@@ -165,6 +165,7 @@ export class TlsConnection implements Connection {
     // Otherwise it would read as soon as it is attached.
     socket.pause()
     secured.attach(socket, true, this.#accepted)
+    secured.closeAfterPeer(() => socket.end())
     this.#secured = secured
     this.handlers.onSecured?.(socket.getPeerX509Certificate()?.raw ?? null)
     for (const { parts, written } of this.#early.splice(0)) secured.write(parts, written)
