@@ -394,7 +394,7 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
-    inspector: life.parts.use(new BatchInspector({ ...ports, threads: ports.openThreads(ports), frames })),
+    inspector: life.parts.use(new BatchInspector({ ...ports, threads: ports.openThreads(ports) })),
     replyBytes,
     fetchSessions,
     deletedTopics,

@@ -84,7 +84,7 @@ export class LogWriter {
   #isSettlingDue = false
   #written: Deferred<void> | null = null
   #isRoundDue = false
-  /** Null if no caller waits for the next round: a leader learns of it by the log's observer. */
+  /** Null if no caller waits for the next round: a leader learns of each sync as the log's observer. */
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
   #round: Round | null = null

@@ -120,6 +120,7 @@ export class ClientConnection {
       http: (begin) => this.#leaveToHttp(begin),
       refused: (reason) => this.#refuse(reason),
     })
+    options.client.memory = options.frames
     options.client.pause = (ms) => this.#pauseFor(ms)
     options.socket.handlers = {
       onSecured: (certificate) => this.#identify(certificate),
@@ -201,6 +202,7 @@ export class ClientConnection {
 
   /** What holds after the login. Called while its last request is handled. */
   allowFrames(limits: { readonly frameBytesMax: number; readonly share: FrameShare }): void {
+    this.#options.client.memory = limits.share
     this.#assembler.allow(limits)
   }
 

@@ -39,6 +39,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     acceptBroker: () => undefined,
     pauseFor: () => undefined,
     charge: () => undefined,
+    memory: { takeNow: () => undefined, give: () => undefined },
     authorizeSomewhere: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
     authorize: (...asked) => !denied.some((rule) => rule.every((part, i) => part === asked[i])),
   }

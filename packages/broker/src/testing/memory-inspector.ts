@@ -1,5 +1,4 @@
 /** For tests: an inspector of batches whose thread is the event loop. */
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
 import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { seededRandom } from '@ottla/base/random.ts'
@@ -10,6 +9,5 @@ import { BatchInspector, type BatchInspectorOptions } from '../partition/leader/
 export function memoryInspector(time: FakeTime, options: Partial<BatchInspectorOptions> = {}): BatchInspector {
   const clocks = { clock: time, timers: time }
   const threads = new EventLoopThreads({ ...clocks, disk: new MemoryDisk({ random: seededRandom(1), clock: time }) })
-  const frames = new ByteBudget('request frames', 1024 * 1024)
-  return new BatchInspector({ ...clocks, threads, frames, logger: new MemoryLogger(), ...options })
+  return new BatchInspector({ ...clocks, threads, logger: new MemoryLogger(), ...options })
 }

@@ -2,8 +2,11 @@
  * What a handler is given and what it answers: the contract between `network/connection`, `handlers/dispatch/dispatcher` and
  * each API's file. Owns the types, and the functions that build replies.
  */
+import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
 import type { ToldCaller } from './told-caller.ts'
+
+export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 
 export interface RequestContext {
   /** `User:ANONYMOUS` where the listener does not authenticate. */
@@ -33,6 +36,8 @@ export interface RequestContext {
   pauseFor(ms: number): void
   /** Another thread has worked so long for this request, in ms. The client's request quota includes this time. */
   charge(ms: number): void
+  /** The client's part of the memory for requests. A handler counts here what it copies of a request and keeps for long. */
+  readonly memory: RequestBytes
   /** The id of the broker of this cluster that the client has proven to be. Null: it is none, or has not said so. */
   readonly brokerId: number | null
   /** The client has proven that it is this broker of the cluster. From now on it may do everything. */

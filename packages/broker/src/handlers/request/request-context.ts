@@ -2,7 +2,7 @@
 import { keptText } from '@ottla/base/kept-text.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
 import { KnownRights } from '../../security/known-rights.ts'
-import type { RequestContext } from './context.ts'
+import type { RequestBytes, RequestContext } from './context.ts'
 import type { ToldCaller } from './told-caller.ts'
 
 /** Kafka's principal of a client that did not authenticate. */
@@ -10,6 +10,7 @@ export const ANONYMOUS = 'User:ANONYMOUS'
 
 /** Of each text that a connection keeps of its client. Kafka's protocol allows 32 KB. */
 const TEXT_LENGTH_MAX = 256
+const UNCOUNTED: RequestBytes = { takeNow: () => {}, give: () => {} }
 
 /** What a connection knows of its client; the software's name and version come with ApiVersions. */
 export class ClientIdentity {
@@ -35,6 +36,8 @@ export class ClientIdentity {
   uncountedMs = 0
   /** Reads no further request from the client for this time, in ms. The connection sets it. */
   pause: ((ms: number) => void) | null = null
+  /** The client's part of the memory for requests. The connection sets it. */
+  memory: RequestBytes = UNCOUNTED
   #closing: AbortController | null = null
   #isClosed = false
 
@@ -100,6 +103,7 @@ export class ClientRequestContext implements RequestContext {
   readonly apiVersion: number
   readonly clientId: string
   readonly receivedMs: number
+  readonly memory: RequestBytes
   /** Whether the client lacked a right that the request needs, or may need. */
   wasDenied = false
   /** How long the client must pause because of what its request has changed in the cluster. */
@@ -110,6 +114,7 @@ export class ClientRequestContext implements RequestContext {
     this.apiVersion = request.apiVersion
     this.clientId = request.clientId
     this.receivedMs = request.receivedMs
+    this.memory = client.memory
   }
 
   get principal(): string {

@@ -132,7 +132,7 @@ export class Journal {
   /** Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. */
   isWorth(bytes: number): boolean {
     const { syncs, directory } = this.#options
-    // `#isNeedless` would come to the same result, but only after the batches were copied.
+    // `#isNeedless` would usually come to the same result, but only after the batches were copied.
     const logs = 1 + this.#dueLogs
     if (this.#next === null && logs <= this.#ownSyncsMax && syncs.turnsFor(logs, directory) <= 1) return false
     if (bytes <= this.#rangeBytesMax) return true

@@ -24,7 +24,7 @@ export class Acknowledgements {
   #lastBaseOffset = -1
   /** How long the last sync took that was started here. */
   #syncMs = 0
-  /** The end of the sync whose time is being taken, and when it was started. −1 if there is none. */
+  /** The log end offset when the sync was started whose time is being measured, and the time then. −1 if there is none. */
   #timedOffset = -1
   #timedSinceMs = 0
   /** Until a sync begins that has waited for further batches. */

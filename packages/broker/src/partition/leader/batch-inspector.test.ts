@@ -27,8 +27,9 @@ const RULES: AppendRules = {
 function open(options: Partial<BatchInspectorOptions> = {}) {
   const time = new FakeTime({ wallMs: NOW_MS })
   const frames = new ByteBudget('request frames', 1000)
-  const inspector = memoryInspector(time, { frames, ...options })
+  const inspector = memoryInspector(time, options)
   const payer = {
+    memory: frames,
     chargedMs: 0,
     charge(ms: number) {
       this.chargedMs += ms
@@ -138,6 +139,21 @@ test('the limit of a request holds over all its jobs', async () => {
   const waiting = Array.from({ length: 10 }, () => later(request.inspect(batch, { rules: RULES })))
   const kinds = (await time.until(Promise.all(waiting))).map(({ inspection }) => inspection.kind)
   assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
+})
+
+test('batches that turn out corrupt at their end are charged, and let other requests have the thread', async () => {
+  const { time, begin, payer } = open()
+  const corrupt = zeros('gzip', 5_000_000)
+  corrupt.buffer[corrupt.end - 6]! ^= 0xff
+  sealCrc(corrupt.buffer, 0)
+  const order: string[] = []
+  const request = begin()
+  const waiting = [request, request, begin()].map((each) =>
+    later(each.inspect(corrupt, { rules: RULES })).then(() => order.push(each === request ? 'first' : 'second')),
+  )
+  await time.until(Promise.all(waiting))
+  assert.deepEqual(order, ['first', 'second', 'first'])
+  assert.ok(payer.chargedMs >= 3 * 15, `${payer.chargedMs} ms`)
 })
 
 test('without a thread the event loop inspects the batches, the log says so once, and the thread is tried again', async () => {

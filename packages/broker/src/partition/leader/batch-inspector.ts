@@ -1,11 +1,11 @@
 /**
  * Decides where the batches of producers are decompressed and compressed, and owns the thread for that (inspection-job.ts).
  *
- * The way to the thread and back costs 2 ms of processor time for a megabyte. So a batch stays on the event loop if its codecs take no
- * longer, and if codecs have not taken much of this turn yet. All other batches are copied, and the memory for requests includes the copies. The thread gets a part of one
- * request at a time, so that requests take turns.
+ * Passing a megabyte to the thread costs 2 ms of processor time. So a batch stays on the event loop if its codecs take at most 2 ms, and
+ * if codecs have not taken much of this turn yet. All other batches are copied, and the client's memory for requests includes the
+ * copies. The thread gets a part of one request at a time, so that requests take turns.
  *
- * A batch that needs no codec is left to its leader: to copy it for the thread would take longer than its checksum.
+ * The leader itself inspects a batch that needs no codec: a copy for the thread would take longer than the checksum.
  */
 import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
@@ -37,8 +37,6 @@ const THREAD_RETRY_MS = 60_000
 export interface BatchInspectorOptions {
   /** The inspector disposes them. */
   readonly threads: Threads
-  /** The memory for requests. */
-  readonly frames: Pick<ByteBudget, 'takeNow' | 'give'>
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
@@ -63,6 +61,7 @@ interface Leader {
 
 /** The client of a request. */
 interface Payer {
+  readonly memory: Pick<ByteBudget, 'takeNow' | 'give'>
   charge(ms: number): void
 }
 
@@ -131,7 +130,7 @@ export class BatchInspector implements AsyncDisposable {
     if (this.#stop.signal.aborted || nowMs < this.#threadFailedMs + THREAD_RETRY_MS) return null
     this.#threadFailedMs = nowMs
     logger.warn(
-      'The thread for compressed batches has failed, so they delay other requests for a minute: if this repeats, please report this error',
+      'The thread for compressed batches has failed, so for the next minute they can delay other requests: if this repeats, please report this error',
       { error },
     )
     return null
@@ -164,7 +163,10 @@ export class RequestInspections {
     this.#options = options
   }
 
-  /** Null if the batch needs no codec, or if this broker does not lead its partition. Promises settle in the order of the calls. */
+  /**
+   * Null if this broker does not lead the partition, or if the batch needs no codec and no earlier batch for the partition waits.
+   * Promises settle in the order of the calls.
+   */
   inspect(batch: Batch, leader: Leader | null): Inspection | Promise<InspectedCopy> | null {
     if (leader === null) return null
     const { rules } = leader
@@ -176,7 +178,7 @@ export class RequestInspections {
     this.#delayed ??= new Set()
     this.#delayed.add(leader)
     const bytes = Buffer.from(batch.buffer.subarray(batch.at, batch.end))
-    this.#options.frames.takeNow(bytes.length)
+    this.#payer.memory.takeNow(bytes.length)
     const inspected = deferred<InspectedCopy>()
     if (this.#waiting.push({ bytes, rules, inspected }) === 1) this.#options.timers.soon(() => void this.#inspectAll())
     return inspected.promise
@@ -218,7 +220,7 @@ export class RequestInspections {
 
   #take(count: number): WaitingBatch[] {
     const taken = this.#waiting.splice(0, count)
-    this.#options.frames.give(taken.reduce((sum, { bytes }) => sum + bytes.length, 0))
+    for (const { bytes } of taken) this.#payer.memory.give(bytes.length)
     return taken
   }
 }

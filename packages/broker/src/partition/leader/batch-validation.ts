@@ -219,7 +219,8 @@ function inflate(
     return { buffer: inflated, start: 0, end: inflated.length }
   } catch (error) {
     if (!(error instanceof DecompressionError)) throw error
-    if (error.kind === 'too-large') unpacking?.unpacked(allowed)
+    // Corrupt data may fail only at their end.
+    unpacking?.unpacked(allowed)
     return refuse(error.kind === 'too-large' ? 'MESSAGE_TOO_LARGE' : 'INVALID_RECORD', error.message)
   }
 }

@@ -11,7 +11,7 @@ import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
 
 /** After so much estimated time the job ends, so that the requests of other connections get the thread. */
 const JOB_MS_MAX = 10
-/** Rough times for a million uncompressed bytes. The work is estimated, not measured, so that a run follows from its seed. */
+/** Rough times for a million uncompressed bytes. The work is estimated, not measured, so that simulations are repeatable. */
 const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.5, snappy: 0.5, zstd: 1, gzip: 3 }
 const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
 
@@ -23,7 +23,7 @@ export interface InspectionInput {
 }
 
 export interface InspectionResult {
-  /** Of the first batches, and of one at least. A Buffer arrives as a Uint8Array in another thread. */
+  /** The job may end early, but it inspects at least the first batch. A Buffer arrives as a Uint8Array in another thread. */
   readonly inspections: readonly Inspection[]
   readonly unpacked: UnpackedSoFar
   readonly estimatedMs: number

@@ -414,8 +414,8 @@ export class LeaderRole {
     const written = this.#log.whenWritten()
     if (this.#watchedWrite === written) return
     this.#watchedWrite = written
-    // Before the producer's own reaction to the write: a producer that has its answer finds the record. The log has reported a
-    // failure to the partition.
+    // Before the producer's own reaction to the write: a producer that has its answer finds the record. If the write fails, the log
+    // reports that to the partition.
     written.then(this.advance, () => {})
   }
 

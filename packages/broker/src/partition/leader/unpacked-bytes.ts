@@ -1,6 +1,6 @@
 /**
- * Limits what the compressed batches of one Produce request unpack to, all together. Otherwise a small request with many batches
- * could keep the broker busy for minutes. The limit grows with the size of the batches, and ordinary data stay far below it.
+ * Limits what the batches of one Produce request unpack to in the thread, all together. Otherwise a small request with many batches
+ * could keep the thread busy for minutes. The limit grows with the size of the batches, and ordinary data stay far below it.
  */
 
 /** What a request may unpack in any case. */
@@ -11,7 +11,7 @@ const BYTES_FOR_EACH = 100
 export interface UnpackingLimit {
   /** What the next batch, of this size, may unpack to. At least 1. */
   allowedFor(batchBytes: number): number
-  /** Also called with what was unpacked of a batch that turned out too large. */
+  /** For a batch that is too large or corrupt, this is called with all that was allowed. */
   unpacked(bytes: number): void
 }
 
@@ -34,7 +34,7 @@ export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
     this.#freeBytes = freeBytes
   }
 
-  /** The first batch has only the limit of a single batch. */
+  /** The first batch that is unpacked has only the limit of a single batch. */
   allowedFor(batchBytes: number): number {
     this.packedBytes += batchBytes
     if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY
