@@ -177,6 +177,8 @@ async function measureSingle({ broker, generators, partitions, configs }: Cell, 
   const frames = Array.from({ length: partitions }, (_, partition) => produceFrame({ ...record, partition }))
   const run = loadOf({ broker, generators, topic, frames: Buffer.concat(frames) })
   const connections = Math.max(SINGLE_CONNECTIONS_MIN, partitions)
+  // The first record of a partition also makes the names of its files durable, which takes seconds for all of them on a slow disk.
+  await run('paced-produce', { c: connections, r: rate, w: 0, t: Math.ceil(connections / rate) })
   const warmUpSeconds = Math.ceil((SINGLE_WARM_UP_REQUESTS * connections) / rate)
   const paced = await run('paced-produce', { c: connections, r: rate, w: warmUpSeconds, t: Number(values.seconds) })
   return ['p50', 'p99'].map((name) => milliseconds(numberOf(paced, `acknowledged.${name}`)))
