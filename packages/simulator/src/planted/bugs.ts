@@ -343,8 +343,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/group/late-copies.ts',
-        from: 'if (connectionId < newest) return true',
-        to: '',
+        from: 'mayHarm && refuseOnce(known.refused, connectionId)',
+        to: 'false',
       },
     ],
   },
