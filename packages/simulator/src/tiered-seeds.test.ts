@@ -2,6 +2,6 @@ import { test } from 'node:test'
 import { eachSeed } from '@ottla/base/seeds.ts'
 import { tieredRun } from './tiered-run.ts'
 
-test('a tiered topic loses nothing, and leaves nothing over, whatever fails', { timeout: 600_000 }, async () => {
+test('a tiered topic loses nothing, and leaves nothing over, whatever fails', async () => {
   await eachSeed({ file: import.meta.url, count: 6 }, tieredRun)
 })

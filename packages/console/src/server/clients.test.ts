@@ -98,7 +98,7 @@ test('after a refusal by one broker the next request logs in again', async () =>
   await assert.rejects(clients.of(ALICE, new AbortController().signal), AuthenticationError)
 })
 
-test('many users at the same time have a limit, and those who have left make room', async () => {
+test('the number of users with open requests has a limit, and an ended request makes room', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using clients = new Clients({ bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] })
   const at = (host: number): User => ({
@@ -106,7 +106,7 @@ test('many users at the same time have a limit, and those who have left make roo
     caller: { address: `10.0.0.${host}`, principal: null, told: Buffer.from([host]) },
   })
   const requests = Array.from({ length: USERS_MAX }, () => new AbortController())
-  await Promise.all(requests.map(async ({ signal }, host) => await clients.of(at(host), signal)))
+  for (const [host, { signal }] of requests.entries()) await clients.of(at(host), signal)
   const another = async () => await clients.of(at(USERS_MAX), new AbortController().signal)
   await assert.rejects(another(), { status: 503 })
   requests[7]!.abort()

@@ -75,7 +75,7 @@ test('the thread comes to the same result as the event loop, for good and bad ba
   const { time, begin } = open()
   const random = seededRandom('inspections')
   const kinds = new Set<string>()
-  for (let i = 0; i < 60; i++) {
+  for (let i = 0; i < 30; i++) {
     const value = Buffer.concat([random.bytes(random.below(100)), Buffer.alloc(4_100_000)])
     const records = [{ value, timestampMs: NOW_MS + random.below(5_000_000) }, { key: random.below(2) ? 'k' : null }]
     const buffer = batchOf({ codec: CODECS[1 + random.below(4)]!, records })

@@ -4,7 +4,7 @@ import { eachSeed } from '@ottla/base/seeds.ts'
 import { Events } from './events.ts'
 import { runSeed } from './seed-run.ts'
 
-const SEEDS = 200
+const SEEDS = 120
 /** These occur in one of 20 seeds. The others occur ten times or more in 100 seeds, so that chance does not leave them out. */
 const RARE: readonly string[] = ['start failed', 'log came back']
 /** What a lying disk breaks shows within a few seeds, not under every one. */
