@@ -61,7 +61,9 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/broker/src/metadata/store/sqlite-store.ts': ['node:sqlite'],
   'packages/broker/src/metadata/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // These files read the arguments, handle signals and set the exit code.
-  'packages/broker/src/main.ts': ['process', 'Promise.withResolvers'],
+  'packages/broker/src/main.ts': ['process'],
+  'packages/broker/src/start-arguments.ts': ['process'],
+  'packages/broker/src/start-command.ts': ['process', 'Promise.withResolvers'],
   'packages/broker/src/broker-process.ts': ['process'],
   'packages/broker/src/default-ports.ts': ['process'],
   'packages/cli/src/main.ts': ['process'],

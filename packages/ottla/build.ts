@@ -113,7 +113,8 @@ function readOnce(code: string, [line, name, source]: RegExpExecArray, index: nu
 }
 
 /** What every start of a broker loads, with all that these files import. */
-const STARTED = [COMMAND.start, join(BROKER, 'broker.ts'), join(BROKER, 'metadata/store/shared/threaded-store.ts')]
+const START_COMMAND = join(BROKER, 'start-command.ts')
+const STARTED = [COMMAND.start, START_COMMAND, join(BROKER, 'broker.ts')]
 
 /** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
 const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
@@ -121,19 +122,20 @@ const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Puts what a start loads into five files, because each file costs a start almost a millisecond. The thread of the metadata store loads
- * the first, the command line and other threads load the first three. The fourth is enough to start that thread, which then gets ready
- * while the last is loaded. Each file takes what its modules import, unless an earlier file has it.
+ * Puts what a start loads into six files, because each file costs a start almost a millisecond. The thread of the metadata store loads
+ * the first. The first two are enough to start that thread, which then gets ready while the others are loaded. A process that starts
+ * other brokers does not load the last. Each file takes what its modules import, unless an earlier file has it.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD], holds: () => true },
+  { name: 'start-up', entries: [COMMAND.start], holds: () => true },
   { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) },
   {
     name: 'log',
     entries: STARTED,
     holds: (id: string) => id.startsWith(join(BROKER, 'log/')) || id === INSPECTION_JOB,
   },
-  { name: 'start-up', entries: [COMMAND.start], holds: () => true },
+  { name: 'start-command', entries: [START_COMMAND], holds: () => true },
   { name: 'broker-core', entries: STARTED, holds: () => true },
 ].map(({ name, entries, holds }) => ({
   debugName: name,

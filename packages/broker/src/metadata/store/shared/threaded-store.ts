@@ -59,6 +59,11 @@ export class StoreThread {
     }
   }
 
+  /** Ends the thread, for a caller that opens no store. */
+  async discard(): Promise<void> {
+    await this.#thread[Symbol.asyncDispose]()
+  }
+
   #hear(message: FromStoreThread): void {
     if (message === 'opened') this.#opened.resolve()
     else if (message === 'closed') this.#closed.resolve()

@@ -1,0 +1,182 @@
+/**
+ * Runs `ottla start`: starts the brokers, and stops them at a signal.
+ *
+ * Prints the line `ready kafka://HOST:PORT` on standard output when the broker serves. With `--http` the line
+ * `admin http://HOST:PORT` comes before it. Everything else goes to standard error.
+ */
+import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
+import { availableCores } from '@ottla/base/process/available-cores.ts'
+import { onTerminationSignal } from '@ottla/base/process/termination-signals.ts'
+import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { VERSION } from '@ottla/base/version.ts'
+import type { Broker } from './broker.ts'
+import { BROKERS_MAX, brokersFor, withListenersOfFiles } from './cluster-options.ts'
+import { metadataStorePlace } from './config.ts'
+import type { LocalCluster } from './local-cluster.ts'
+import type { StoreThread } from './metadata/store/shared/threaded-store.ts'
+import type { ProcessCluster } from './process-cluster.ts'
+import { ProcessConsole } from './process-console.ts'
+import {
+  HELP,
+  logSettings,
+  parse,
+  type StartArguments,
+  startOptions,
+  UsageError,
+  withNamedValues,
+} from './start-arguments.ts'
+import { explained } from './start-errors.ts'
+import { configFor, httpUrl, type StartOptions } from './start-options.ts'
+
+/** Fills Node's compile cache with everything that a start loads. The installation calls it. */
+async function warm(): Promise<void> {
+  const { Broker } = await import('./broker.ts')
+  const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
+  await broker[Symbol.asyncDispose]()
+  await import('./metadata/store/sqlite-store.ts')
+}
+
+interface RunOptions {
+  /** Starts the brokers. May reject with the reason of `stopping`, which aborts when this process is asked to stop. */
+  readonly start: (options: StartOptions, stopping: AbortSignal) => Promise<Started>
+  readonly endsWithInput: boolean
+  /** A further line to print when the broker serves. */
+  readonly announcement: string | undefined
+  readonly hasConsole: boolean
+}
+
+/** One broker or several. */
+type Started = Broker | LocalCluster | ProcessCluster
+
+async function run(given: StartOptions, { start, endsWithInput, announcement, hasConsole }: RunOptions): Promise<void> {
+  await using webConsole = new ProcessConsole(given)
+  const options = hasConsole ? webConsole.added(given) : given
+  const stopped = Promise.withResolvers<string>()
+  const stopping = new AbortController()
+  const stop = (why: string): void => {
+    stopped.resolve(why)
+    stopping.abort()
+  }
+  onTerminationSignal(stop, { process, timers: systemTimers })
+  if (endsWithInput) onInputEnd(() => stop('standard input has ended'))
+  const logger = options.ports!.logger!
+  const started = await start(options, stopping.signal).catch((error) => {
+    if (error !== stopping.signal.reason) throw error
+    return null
+  })
+  if (started === null) return logger.info(`Stopped during the start: ${await stopped.promise}`)
+  const all = 'brokers' in started ? started.brokers : [started]
+  for (const { key, reason, isWarning = false } of all[0]!.ignoredSettings) {
+    logger[isWarning ? 'warn' : 'info'](`The setting ${key} has no effect: ${reason}`)
+  }
+  for (const { httpPort } of all) {
+    if (httpPort !== null) process.stdout.write(`admin ${httpUrl(options.http!, httpPort)}\n`)
+  }
+  // One write, so that a program that has read the first line has the second one too.
+  const lines = [`ready kafka://${started.bootstrap}`, ...(announcement === undefined ? [] : [announcement])]
+  process.stdout.write(`${lines.join('\n')}\n`)
+  if (hasConsole) {
+    // Brokers in processes of their own have a console each.
+    const own = all.filter((broker): broker is Broker => 'partitions' in broker)
+    const traffic =
+      'traffic' in started ? started.traffic : async () => (await import('./traffic-counts.ts')).trafficOf(own)
+    const [first] = own
+    const tellCaller = first && ((caller: Parameters<Broker['tellCaller']>[0]) => first.tellCaller(caller))
+    const port = 'port' in started ? started.port : null
+    webConsole.serve({ bootstrap: started.bootstrap, port, traffic, ...(tellCaller && { tellCaller }) })
+    await webConsole.announce()
+  }
+  try {
+    const signal = await Promise.race([stopped.promise, started.failed])
+    logger.info(`Stopping: ${signal}`)
+  } finally {
+    // First the console: pages that are open would hold up the brokers.
+    await webConsole[Symbol.asyncDispose]()
+    await started[Symbol.asyncDispose]()
+  }
+}
+
+/** The operating system closes a pipe when the last process that can write to it has ended, however it ended. */
+function onInputEnd(end: () => void): void {
+  process.stdin.on('end', end).on('error', end).resume()
+}
+
+interface StartContext extends Pick<StartArguments, 'values'> {
+  readonly stopping: AbortSignal
+  readonly storeThread: StoreThread | null
+}
+
+/** Loads only the code that is needed: the process that starts other processes has no broker. */
+async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
+  if (values.brokers === undefined) {
+    const { Broker } = await import('./broker.ts')
+    return await Broker.start(storeThread === null ? options : await withStoreThread(options, storeThread))
+  }
+  const brokers = brokersAsked(values.brokers, options)
+  const held = brokersFor(brokers, options, new NodeDisk())
+  if (held > brokers) {
+    const message = `The directory has data of ${held} brokers, and ${brokers} start: what only the others have is offline`
+    options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`)
+  }
+  if (values['in-process'] === true || brokers === 1) {
+    const { LocalCluster } = await import('./local-cluster.ts')
+    // A machine with one core has the listeners that one with more cores has.
+    const given = values['in-process'] === true ? options : withListenersOfFiles(options)
+    return await LocalCluster.start({ ...given, brokers })
+  }
+  const { ProcessCluster } = await import('./process-cluster.ts')
+  const { nodeChildProcesses } = await import('@ottla/base/process/node-child-processes.ts')
+  const processes = {
+    log: logSettings(values),
+    hasConsole: values['no-console'] !== true,
+    children: nodeChildProcesses,
+    stopping,
+  }
+  return await ProcessCluster.start({ ...options, brokers, ...processes })
+}
+
+/** Ends the thread if the metadata store is etcd. */
+async function withStoreThread(options: StartOptions, thread: StoreThread): Promise<StartOptions> {
+  if (metadataStorePlace(configFor(options).config.text('metadata.store')!).type === 'etcd') {
+    await thread.discard()
+    return options
+  }
+  const openStore = (directory: string) => thread.open({ directory, clock: systemClock, timers: systemTimers })
+  return { ...options, ports: { ...options.ports, openStore } }
+}
+
+function brokersAsked(text: string, options: StartOptions): number {
+  if (text === 'auto') return brokersFor(availableCores(), options, new NodeDisk())
+  if (/^[1-9]\d{0,2}$/.test(text) && Number(text) <= BROKERS_MAX) return Number(text)
+  throw new UsageError(`Cannot use --brokers "${text}": it needs a number from 1 to ${BROKERS_MAX}, or "auto"`)
+}
+
+/**
+ * Returns the exit code: 0 stopped by a signal, 1 cannot start or continue, 2 wrong arguments or configuration. A single broker uses
+ * `storeThread` for its metadata store; without it the broker starts a thread itself.
+ */
+export async function startCommand(argv: readonly string[], storeThread: StoreThread | null): Promise<number> {
+  try {
+    const parsed = parse(argv)
+    if (parsed.values.help) process.stdout.write(HELP)
+    else if (parsed.values.version) process.stdout.write(`${VERSION}\n`)
+    else if (parsed.values.warm) await warm()
+    else {
+      const { announce: announcement, 'end-with-stdin': endsWithInput = false } = parsed.values
+      const hasConsole = parsed.values['no-console'] !== true
+      const start: RunOptions['start'] = (options, stopping) =>
+        startBrokers(options, { ...parsed, stopping, storeThread })
+      await run(await withNamedValues(startOptions(parsed)), { start, endsWithInput, announcement, hasConsole })
+    }
+    return 0
+  } catch (error) {
+    return explain(error)
+  }
+}
+
+function explain(error: unknown): number {
+  const { text, exitCode } = error instanceof UsageError ? { text: error.message, exitCode: 2 } : explained(error)
+  process.stderr.write(`ottla: ${text}\n`)
+  return exitCode
+}
