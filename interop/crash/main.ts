@@ -6,7 +6,7 @@
  * Usage: scripts/crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
  *                       [--set NAME=VALUE …] [--keep]
  * The exit code is 0 if every promise held. Each producer writes to --partitions, and each broker runs for --up-ms at most. For a journal
- * give it many partitions, and some seconds, in which its files fill up. With --power each kill also loses what was not synced, which
+ * on any disk give it many partitions, and some seconds, in which its files fill up. With --power each kill also loses what was not synced, which
  * needs a C compiler. With --keep the data directory stays.
  */
 import { parseArgs } from 'node:util'

@@ -1,6 +1,7 @@
 /**
  * Lets a killed broker lose what a loss of power would take from its segments and its journal: everything behind the last sync of each
- * file. The broker runs with a library that notes these sizes (synced-sizes.c).
+ * file. The broker runs with a library that notes these sizes (synced-sizes.c). A journal is cut behind its last synced group, which reads as
+ * the zeros that were there.
  */
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'

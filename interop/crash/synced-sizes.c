@@ -1,22 +1,55 @@
 /*
  * Appends "SIZE PATH" to the file SYNCED_SIZES after each successful sync of a file: so many bytes survive a loss of power.
+ * A journal overwrites its zeros, so its size says nothing: there SIZE is the end of the last group that was written before the sync.
  * Preloaded into a broker (LD_PRELOAD) by power.ts.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-static void note(int fd, long size) {
+#define FILES_MAX 65536
+#define GROUP_MAGIC "OJG1"
+
+/* By file descriptor: where the last group of a journal ends, and the inode of that journal. */
+static struct {
+  _Atomic long end;
+  _Atomic ino_t inode;
+} groups[FILES_MAX];
+
+static ssize_t write_with(const char *name, int fd, const void *bytes, size_t count, off_t position) {
+  ssize_t (*real)(int, const void *, size_t, off_t) = (ssize_t(*)(int, const void *, size_t, off_t))dlsym(RTLD_NEXT, name);
+  ssize_t written = real(fd, bytes, count, position);
+  struct stat file;
+  if (written >= 4 && memcmp(bytes, GROUP_MAGIC, 4) == 0) {
+    if (fd >= FILES_MAX || fstat(fd, &file) != 0) abort();
+    groups[fd].end = position + written;
+    groups[fd].inode = file.st_ino;
+  }
+  return written;
+}
+
+ssize_t pwrite(int fd, const void *bytes, size_t count, off_t position) {
+  return write_with("pwrite", fd, bytes, count, position);
+}
+
+ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t position) {
+  return write_with("pwrite64", fd, bytes, count, position);
+}
+
+static void note(int fd, long size, long groups_end) {
   char link[64], path[4096], line[4200];
   const char *notes = getenv("SYNCED_SIZES");
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   ssize_t length = readlink(link, path, sizeof path - 1);
   if (!notes || length <= 0) return;
   path[length] = 0;
+  if (strstr(path, "/.ottla_journal_")) size = groups_end;
   int bytes = snprintf(line, sizeof line, "%ld %s\n", size, path);
   int file = open(notes, O_WRONLY | O_CREAT | O_APPEND, 0600);
   if (file < 0 || write(file, line, (size_t)bytes) != bytes) abort();
@@ -27,8 +60,9 @@ static int sync_with(const char *name, int fd) {
   int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, name);
   struct stat before;
   int is_file = fstat(fd, &before) == 0 && S_ISREG(before.st_mode);
+  long groups_end = is_file && fd < FILES_MAX && groups[fd].inode == before.st_ino ? groups[fd].end : 0;
   int result = real(fd);
-  if (result == 0 && is_file) note(fd, (long)before.st_size);
+  if (result == 0 && is_file) note(fd, (long)before.st_size, groups_end);
   return result;
 }
 

@@ -44,7 +44,7 @@ export class CrashError extends DiskError {
 
 export interface SyncDelay {
   readonly timers: Timers
-  readonly delayMs: () => number
+  readonly delayMs: (path: string) => number
 }
 
 interface WaitingSync {
@@ -125,7 +125,7 @@ export class MemoryDevice {
     // If the machine crashes during this call, the promise has no caller that handles its rejection.
     waiting.settled.promise.catch(() => {})
     this.#waitingSyncs.add(waiting)
-    if (!isHeld) this.#syncDelay?.timers.after(this.#syncDelay.delayMs(), () => this.#finishSync(waiting))
+    if (!isHeld) this.#syncDelay?.timers.after(this.#syncDelay.delayMs(path), () => this.#finishSync(waiting))
     return waiting.settled.promise
   }
 

@@ -2,23 +2,24 @@ import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base/random.ts'
-import { Journal } from './journal/journal.ts'
+import { Journal, type JournalLimits } from './journal/journal.ts'
 import type { Log } from './log.ts'
 import { DIRECTORY, LogFixture, readBatches } from './testing.ts'
 
-function openJournal(fixture: LogFixture): Promise<Journal> {
+function openJournal(fixture: LogFixture, limits: JournalLimits = { ownSyncsMax: 0 }): Promise<Journal> {
   const { disk, syncs, logger, time: timers } = fixture
   const random = seededRandom(1)
   return Journal.open({
     disk,
     syncs,
     logger,
+    clock: timers,
     timers,
     random,
     directory: dirname(DIRECTORY),
     isOn: true,
     isNeedless: false,
-    ownSyncsMax: 0,
+    ...limits,
   })
 }
 
@@ -87,4 +88,37 @@ test('a start after a crash syncs the files of a log once, when the journal rest
   assert.equal(syncs.syncs.value - before, 1, 'only the names in the log directory are synced')
   fixture.disk.crash()
   assert.equal((await fixture.open({ journal: await openJournal(fixture) })).logEndOffset, 4)
+})
+
+/** Appends batches one after the other. Returns how many were durable in the journal alone. */
+async function appendInTurn(fixture: LogFixture, log: Log, { count = 100, valueBytes = 10 } = {}): Promise<number> {
+  let journaled = 0
+  for (let i = 0; i < count; i++) {
+    fixture.append(log, { valueBytes })
+    await fixture.finished(log.whenSynced())
+    if (log.settledOffset < log.syncedOffset) journaled++
+  }
+  return journaled
+}
+
+async function onDisk(syncMs: { journal: number; segment: number }): Promise<{ fixture: LogFixture; log: Log }> {
+  const fixture = new LogFixture({ syncMs: (path) => (path.includes('journal') ? syncMs.journal : syncMs.segment) })
+  const journal = await fixture.finished(openJournal(fixture, {}))
+  return { fixture, log: await fixture.finished(fixture.open({ journal })) }
+}
+
+test('a single log uses the journal for small batches where its sync is faster, and loses none in a crash', async () => {
+  const { fixture, log } = await onDisk({ journal: 1, segment: 3 })
+  await appendInTurn(fixture, log, { count: 20 })
+  assert.equal(await appendInTurn(fixture, log, { count: 5, valueBytes: 30_000 }), 0)
+  assert.equal(await appendInTurn(fixture, log), 100)
+  fixture.disk.crash()
+  const journal = await fixture.finished(openJournal(fixture, {}))
+  assert.equal((await fixture.finished(fixture.open({ journal }))).logEndOffset, 125)
+})
+
+test('a single log syncs its own file where the journal is no faster', async () => {
+  const { fixture, log } = await onDisk({ journal: 3, segment: 3 })
+  await appendInTurn(fixture, log, { count: 20 })
+  assert.equal(await appendInTurn(fixture, log), 0)
 })

@@ -106,6 +106,13 @@ export class JournaledRounds {
     }
   }
 
+  /** As `Journal.timeOwnSync`, for a round that syncs nothing but the segment of `end`. */
+  timeOwnSync(end: RoundEnd): (() => void) | null {
+    const last = this.#lastRound
+    if (last === null || last.segment !== end.segment || last.position === end.position) return null
+    return this.#journal.timeOwnSync(end.position - last.position)
+  }
+
   /** As `Journal.noteDue`. */
   noteDue(isDue: boolean): void {
     this.#journal.noteDue(isDue)

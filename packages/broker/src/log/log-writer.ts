@@ -385,9 +385,12 @@ export class LogWriter {
   }
 
   async #syncFiles(round: Round): Promise<void> {
+    const { end } = round
+    const timed = end !== null && this.#unsynced.isOnly(end.segment) ? this.journaling?.timeOwnSync(end) : null
     const files = this.#unsynced.take()
     try {
       await this.#unsynced.sync(files, this.#settledOffset)
+      timed?.()
       if (this.#state.failure === null) round.mark?.()
     } catch (error) {
       this.fail('sync', error)

@@ -49,7 +49,7 @@ interface FixtureOptions {
   readonly tailBytesMax?: number
   readonly replyBytes?: ByteBudget
   /** How long each sync takes. Default: it ends at once. */
-  readonly syncMs?: () => number
+  readonly syncMs?: (path: string) => number
 }
 
 export class LogFixture {

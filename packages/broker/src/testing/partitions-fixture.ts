@@ -117,7 +117,15 @@ export class PartitionsFixture {
   async openJournals(): Promise<void> {
     const { time: timers, logger } = this
     const { directories } = this
-    const options = { isOn: true, ownSyncsMax: 0, random: seededRandom('keys'), timers, logger, directories }
+    const options = {
+      isOn: true,
+      ownSyncsMax: 0,
+      random: seededRandom('keys'),
+      clock: timers,
+      timers,
+      logger,
+      directories,
+    }
     for (const directory of directories) await this.until(directory.openJournal(options))
   }
 

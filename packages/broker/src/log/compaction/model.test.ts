@@ -374,7 +374,7 @@ async function opened(model: Model, fixture: LogFixture, journal: Journal): Prom
 function openJournal({ random, hasJournal, cleanShutdown }: Model, fixture: LogFixture): Promise<Journal> {
   const { disk, syncs, time: timers, logger } = fixture
   const options = { isOn: hasJournal, isNeedless: cleanShutdown, fileBytesMax: JOURNAL_FILE_BYTES_MAX, ownSyncsMax: 0 }
-  return Journal.open({ disk, syncs, timers, logger, random, directory: dirname(DIRECTORY), ...options })
+  return Journal.open({ disk, syncs, clock: timers, timers, logger, random, directory: dirname(DIRECTORY), ...options })
 }
 
 async function live(model: Model, fixture: LogFixture): Promise<void> {

@@ -3,7 +3,7 @@
  * and when its files are written and removed. Apache Kafka ignores them.
  *
  * A file consists of groups. Each was written at once, and synced before the next one was written. A group begins at a multiple of
- * 4096 bytes, and zeros fill the space between two groups. Numbers are big-endian:
+ * 4096 bytes, and zeros fill the space between two groups. Zeros may follow the last group, too: later groups overwrite them. Numbers are big-endian:
  *
  * | bytes | content                                                            |
  * | ----- | ------------------------------------------------------------------ |

@@ -42,7 +42,7 @@ class World {
   open(options: Partial<JournalOptions> = {}): Promise<Journal> {
     const { process: disk, syncs, random, logger, time: timers } = this
     const defaults = { directory: '/data', isOn: true, isNeedless: false, fileBytesMax: FILE_BYTES_MAX, ownSyncsMax: 0 }
-    return Journal.open({ disk, syncs, random, logger, timers, ...defaults, ...options })
+    return Journal.open({ disk, syncs, random, logger, clock: timers, timers, ...defaults, ...options })
   }
 
   get files(): string[] {
@@ -276,6 +276,7 @@ test('a file that was restored from a copy keeps what it has', async () => {
   ] as const)
     world.disk.replaceFile(log.path, content)
   world.disk.remove(gone!.path)
+  world.disk.syncAll()
   world.restart()
   await world.open()
   assert.ok(copied!.content.equals(other))
@@ -345,6 +346,37 @@ test('on a full disk the logs sync their own files, and later the journal takes 
   log!.settle(journal)
   assert.equal(await log!.append(journal, 'room again'), true)
   world.restart()
+  await world.open()
+  assert.ok(log!.content.equals(log!.expected))
+})
+
+test('most small groups leave the size of the file as it is, and a large group writes no zeros', async () => {
+  const world = new World()
+  const [log] = logsOf(world, 1)
+  const journal = await world.open({ fileBytesMax: 16 << 20 })
+  const size = (): number => world.disk.stat(`/data/${world.files[0]}`)!.size
+  await log!.append(journal, 'x'.repeat(100_000))
+  assert.equal(size(), 25 * 4096)
+  const sizes = new Set<number>()
+  for (let i = 0; i < 128; i++) {
+    await log!.append(journal, `small ${i}`)
+    sizes.add(size())
+  }
+  assert.equal(sizes.size, 2)
+  world.restart()
+  await world.open()
+  assert.ok(log!.content.equals(log!.expected))
+  assert.deepEqual([world.files, world.logger.lines], [[], []])
+})
+
+test('a disk that has room for a group but not for zeros takes the group', async () => {
+  const world = new World()
+  const [log] = logsOf(world, 1)
+  const journal = await world.open({ fileBytesMax: 16 << 20 })
+  world.disk.capacityBytes = 64 * 1024
+  assert.equal(await log!.append(journal, 'fits'), true)
+  world.restart()
+  world.disk.capacityBytes = 1 << 20
   await world.open()
   assert.ok(log!.content.equals(log!.expected))
 })

@@ -4,8 +4,11 @@
  * their own files as without a journal, and sync them later. After a crash the journal restores what these files lack, before any log
  * is opened (restore-log.ts).
  *
- * If the disk can sync the own files of all logs that have new batches at the same time, the journal leaves them to it. That takes no
- * longer, and nothing is written twice. Such logs do not wait until the journal has synced its last batches. The more bytes they have, the
+ * Small groups overwrite zeros that an earlier sync has made durable, so their sync commits no metadata of the file system. Where that is
+ * measured to be faster than the sync of a segment (sync-times.ts), even a single log gives its few batches to the journal.
+ *
+ * Otherwise the journal leaves logs to their own syncs, if the disk can do all of these at the same time. That takes no longer, and nothing
+ * is written twice. Such logs do not wait until the journal has synced its last batches. The more bytes they have, the
  * longer the syncs may take. A log with many new bytes always syncs its own file, unless many others wait for that: see `isWorth`.
  *
  * Bounds: when a file of the journal is full, the next one begins, and the logs with batches in earlier files settle: they sync their
@@ -22,6 +25,7 @@
 import { assert } from '@ottla/base/assert.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import {
   FILES_MAX,
@@ -30,7 +34,8 @@ import {
   type JournalFilesOptions,
   type Settle,
 } from './journal-files.ts'
-import { GroupBuffer, type JournaledRange } from './journal-format.ts'
+import { BLOCK_BYTES, GroupBuffer, type JournaledRange } from './journal-format.ts'
+import { SyncTimes } from './sync-times.ts'
 
 /** With more bytes, the next file begins. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
@@ -47,6 +52,10 @@ const BUSY_TURNS = 8
 const TURN_BYTES = 8 * 1024
 /** A larger group would delay all logs for the sake of one. */
 const GROUP_BYTES_MAX = 8 * 1024 * 1024
+/** For a larger group, zeros would cost more than the commit of metadata that they save. */
+const SMALL_GROUP_BYTES_MAX = 32 * 1024
+/** A file gets this share of its size as zeros at once: 256 KiB. The group that is synced with them waits longer. */
+const FILLS_OF_FILE = 64
 const FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT'])
 
 /** For tests. */
@@ -60,6 +69,7 @@ export interface JournalLimits {
 }
 
 export interface JournalOptions extends JournalFilesOptions, JournalLimits {
+  readonly clock: Clock
   readonly timers: Timers
   /** Whether it takes batches. Otherwise it only restores what an earlier process has left. */
   readonly isOn: boolean
@@ -67,6 +77,16 @@ export interface JournalOptions extends JournalFilesOptions, JournalLimits {
   readonly isNeedless: boolean
   /** A version that knows no journal has used the logs after the last entry, and has not closed them. */
   readonly isStale?: boolean
+}
+
+/** The file that is written to. */
+interface CurrentFile {
+  readonly file: DiskFile
+  readonly key: Buffer
+  /** Where the next group begins. */
+  position: number
+  /** Where the zeros end that were written last. */
+  filledTo: number
 }
 
 export class Journal {
@@ -86,8 +106,12 @@ export class Journal {
   #writing: Promise<void> | null = null
   /** The next group begins another file. */
   #isFileOver = false
-  /** The file that is written to, its key, and where the next group begins. */
-  #current: { readonly file: DiskFile; readonly key: Buffer; position: number } | null = null
+  #current: CurrentFile | null = null
+  #zeros: Buffer | null = null
+  readonly #times = new SyncTimes()
+  #isSyncing = false
+  /** The journal is the faster way for a log of the next group. */
+  #isFaster = false
   #groupNumber = 0
   /** The logs whose next round of syncing is due and has not begun. */
   #dueLogs = 0
@@ -132,11 +156,28 @@ export class Journal {
   /** Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. */
   isWorth(bytes: number): boolean {
     const { syncs, directory } = this.#options
-    // `#isNeedless` would usually come to the same result, but only after the batches were copied.
     const logs = 1 + this.#dueLogs
+    if (this.#isSmall(bytes, logs) && this.#times.choose(this.#isSyncing) === 'journal') {
+      this.#isFaster = true
+      return true
+    }
+    // `#isNeedless` would usually come to the same result, but only after the batches were copied.
     if (this.#next === null && logs <= this.#ownSyncsMax && syncs.turnsFor(logs, directory) <= 1) return false
     if (bytes <= this.#rangeBytesMax) return true
     return bytes <= BUSY_RANGE_BYTES_MAX && syncs.turnsFor(1, directory) > BUSY_TURNS
+  }
+
+  /** Whether the next group stays small if so many logs add so many bytes each. */
+  #isSmall(bytes: number, logs: number): boolean {
+    return bytes <= this.#rangeBytesMax && this.#group.bytes + logs * bytes <= SMALL_GROUP_BYTES_MAX
+  }
+
+  /** A log begins to sync its own file for so many new bytes. It calls the result, if there is one, when the sync has succeeded. */
+  timeOwnSync(bytes: number): (() => void) | null {
+    if (bytes > this.#rangeBytesMax) return null
+    const { clock } = this.#options
+    const startedMs = clock.monotonicMs()
+    return () => this.#times.note('own file', clock.monotonicMs() - startedMs)
   }
 
   /**
@@ -263,6 +304,7 @@ export class Journal {
 
   /** Whether the logs of the next group are better off with their own syncs. */
   get #isNeedless(): boolean {
+    if (this.#isFaster) return false
     const { syncs, directory } = this.#options
     const { size } = this.#gathered
     const turnsMax = 1 + Math.floor(this.#group.bytes / size / TURN_BYTES)
@@ -277,7 +319,7 @@ export class Journal {
     this.#endFile()
     try {
       const { path, key } = await this.#files.begin()
-      this.#current = { file: this.#options.disk.open(path), key, position: 0 }
+      this.#current = { file: this.#options.disk.open(path), key, position: 0, filledTo: 0 }
       return true
     } catch (error) {
       this.#failed(error)
@@ -296,8 +338,10 @@ export class Journal {
     const current = this.#current
     assert(current !== null, 'A file is open')
     const { position } = current
+    const isSmall = this.#group.bytes <= SMALL_GROUP_BYTES_MAX
     try {
       const bytes = this.#group.seal({ key: current.key, number: this.#groupNumber })
+      if (isSmall) this.#fill(current, position + bytes.length)
       current.file.write(bytes, position)
       current.position += bytes.length
       this.#groupNumber++
@@ -309,7 +353,7 @@ export class Journal {
     const renewed = this.#renewed
     this.#clear()
     try {
-      await this.#options.syncs.syncAtOnce(current.file)
+      await this.#sync(current.file, isSmall)
       for (const name of renewed) this.#files.noteOld(name, false)
       return true
     } catch (error) {
@@ -323,8 +367,37 @@ export class Journal {
     }
   }
 
+  /** Writes zeros behind a group that ends at `from`, unless there are some. Throws DiskError. */
+  #fill(current: CurrentFile, from: number): void {
+    if (from < current.filledTo || from >= this.#fileBytesMax) return
+    this.#zeros ??= Buffer.alloc(
+      Math.max(2, Math.floor(this.#fileBytesMax / FILLS_OF_FILE / BLOCK_BYTES)) * BLOCK_BYTES,
+    )
+    const zeros = this.#zeros.subarray(0, this.#fileBytesMax - from)
+    current.filledTo = from + zeros.length
+    try {
+      current.file.write(zeros, from)
+    } catch (error) {
+      // The group may fit all the same.
+      if (!isFull(error)) throw error
+    }
+  }
+
+  async #sync(file: DiskFile, isTimed: boolean): Promise<void> {
+    const { clock, syncs } = this.#options
+    const startedMs = clock.monotonicMs()
+    this.#isSyncing = true
+    try {
+      await syncs.syncAtOnce(file)
+    } finally {
+      this.#isSyncing = false
+    }
+    if (isTimed) this.#times.note('journal', clock.monotonicMs() - startedMs)
+  }
+
   /** The next group is empty. */
   #clear(): void {
+    this.#isFaster = false
     this.#group.clear()
     this.#gathered = new Map()
     this.#renewed = []

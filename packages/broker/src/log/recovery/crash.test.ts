@@ -205,6 +205,7 @@ function openJournal(
   if (model.random.below(2) === 0) disk.failNext({ operation: 'open', path: NEIGHBOUR_SEGMENT, code: 'EACCES' })
   return Journal.open({
     ...parts,
+    clock: timers,
     timers,
     logger,
     random: model.random,

@@ -59,7 +59,7 @@ export interface Run {
 }
 
 type JournalChoice = JournalLimits &
-  Pick<JournalOptions, 'isOn' | 'random' | 'timers' | 'logger'> & {
+  Pick<JournalOptions, 'isOn' | 'random' | 'clock' | 'timers' | 'logger'> & {
     /** All log directories of the broker. Default: this one alone. */
     readonly directories?: readonly LogDirectory[]
   }

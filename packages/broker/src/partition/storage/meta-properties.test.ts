@@ -26,7 +26,7 @@ class World {
     const directory = LogDirectory.open(disk, '/data', { random, syncs: new SyncQueue(disk) })
     directory.checkOwner(OWNER)
     directory.identify(OWNER)
-    await directory.openJournal({ isOn, ownSyncsMax: 0, random, timers, logger })
+    await directory.openJournal({ isOn, ownSyncsMax: 0, random, clock: timers, timers, logger })
     directory.beginUse()
     return directory
   }

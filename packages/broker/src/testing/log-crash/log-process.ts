@@ -200,7 +200,9 @@ export class LogProcess {
     const directories = this.#directories
     for (const directory of directories) {
       const journal = { isOn: machine.hasJournal, directories, fileBytesMax: JOURNAL_FILE_BYTES_MAX, ownSyncsMax: 0 }
-      await this.until(directory.openJournal({ ...journal, random: seededRandom('keys'), timers: time, logger }))
+      await this.until(
+        directory.openJournal({ ...journal, random: seededRandom('keys'), clock: time, timers: time, logger }),
+      )
       directory.beginUse()
     }
     this.publish()
