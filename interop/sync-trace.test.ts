@@ -9,19 +9,19 @@ const REPLY = '7 write(9<TCP:[127.0.0.1:9092->127.0.0.1:40000]>, ""..., 52) = 52
 function syncedAtReply(...lines: readonly string[]): number | undefined {
   const [reply] = tracedReplies(lines.join('\n'))
   assert.equal(reply?.clientPort, 40_000)
-  assert.equal(reply.written.get(LOG), 100)
+  assert.equal(reply.written.get(LOG), 70)
   return reply.synced.get(LOG)
 }
 
 test('a sync between a write and the reply covers the write', () => {
-  assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 100)
+  assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })
 
 test('a reply that leaves before the end of the sync is not covered', () => {
   assert.equal(syncedAtReply(WRITE, REPLY, `8 fdatasync(5<${LOG}>) = 0`), undefined)
   const [begun, ended] = [`8 fdatasync(5<${LOG}> <unfinished ...>`, '8 <... fdatasync resumed>) = 0']
   assert.equal(syncedAtReply(WRITE, begun, REPLY, ended), undefined)
-  assert.equal(syncedAtReply(WRITE, begun, ended, REPLY), 100)
+  assert.equal(syncedAtReply(WRITE, begun, ended, REPLY), 70)
 })
 
 test('a sync does not cover a write if it began earlier, failed, or was for another file', () => {
@@ -33,10 +33,10 @@ test('a sync does not cover a write if it began earlier, failed, or was for anot
 
 test('thread ids that strace pads with spaces are read', () => {
   const [write, reply] = [WRITE, REPLY].map((line) => line.replace('7 ', '77  '))
-  assert.equal(syncedAtReply(write!, `88  fdatasync(5<${LOG}>) = 0`, reply!), 100)
+  assert.equal(syncedAtReply(write!, `88  fdatasync(5<${LOG}>) = 0`, reply!), 70)
 })
 
 test('a write that strace splits over two lines is read', () => {
   const [begun, ended] = [`7 pwrite64(5<${LOG}>, ""..., 70, 30 <unfinished ...>`, '7 <... pwrite64 resumed>) = 70']
-  assert.equal(syncedAtReply(begun, ended, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 100)
+  assert.equal(syncedAtReply(begun, ended, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })

@@ -21,7 +21,7 @@ export const TRACED_CALLS = 'fdatasync,fsync,write,writev,pwrite64,pwritev,sendt
 
 const LINE = /^(\d+) +(?:(\w+)\(\d+<(.*?)>(?=[,) ])(.*)|<\.\.\. (\w+) resumed>(.*))$/
 const CLIENT_PORT = /^TCP:\[.*->.*:(\d+)\]$/
-const POSITION_AND_RESULT = /, (\d+)\) += (\d+)$/
+const RESULT = /\) += (\d+)$/
 const WRITES_AT: ReadonlySet<string> = new Set(['pwrite64', 'pwritev'])
 const SYNCS: ReadonlySet<string> = new Set(['fdatasync', 'fsync'])
 
@@ -78,9 +78,9 @@ function end({ written, synced, calls }: State, thread: string, resumed: string)
   if (SYNCS.has(call.name)) {
     if (whole.endsWith('= 0')) synced.set(call.target, Math.max(call.written, synced.get(call.target) ?? 0))
   } else if (WRITES_AT.has(call.name)) {
-    const match = POSITION_AND_RESULT.exec(whole)
+    const match = RESULT.exec(whole)
     if (match === null) throw new Error(`Cannot understand the trace: ${call.name}(${whole}`)
-    const endOfWrite = Number(match[1]) + Number(match[2])
-    written.set(call.target, Math.max(endOfWrite, written.get(call.target) ?? 0))
+    // Not the end of the write: a journal overwrites its zeros.
+    written.set(call.target, (written.get(call.target) ?? 0) + Number(match[1]))
   }
 }

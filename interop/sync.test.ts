@@ -19,7 +19,7 @@ import { TempDirectory } from './temp-directory.ts'
 const TOPIC = 'traced'
 const PARTITIONS = 3
 const BATCHES = 25
-/** With fewer partitions at one time the journal leaves the syncs to their logs. */
+/** With fewer partitions at one time it depends on the disk whether the journal is used. */
 const JOURNALED = 24
 /** The last version in which requests name topics. */
 const VERSION = 12

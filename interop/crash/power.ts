@@ -42,8 +42,13 @@ export class Power {
       if (!LOSING.test(path)) continue
       const { size } = statSync(path)
       const left = Math.min(size, synced.get(path) ?? 0)
-      if (left < size) truncateSync(path, left)
-      lost += size - left
+      if (left === size) continue
+      // The zeros at the end of a journal are no data.
+      lost +=
+        readFileSync(path)
+          .subarray(left)
+          .findLastIndex((byte) => byte !== 0) + 1
+      truncateSync(path, left)
     }
     return lost
   }

@@ -66,6 +66,7 @@ const BROKERS = 3
 /** Of each broker, so that a seed does the same on every machine. */
 const MEMORY_BYTES = 2 ** 31
 const JOURNAL_FILE_BYTES_MAX = 128 * 1024
+const JOURNAL_FILE_MS_MAX = 500
 const JOURNAL_RANGE_BYTES_MAX = 2048
 
 export class SimulatedCluster implements AsyncDisposable {
@@ -214,7 +215,12 @@ export class SimulatedCluster implements AsyncDisposable {
         network: this.network.join(host),
         openTail: () => tail,
         // A simulated disk is too fast for the journal to be worth it, and has too little to do to fill its files.
-        journalLimits: { ownSyncsMax: 0, fileBytesMax: JOURNAL_FILE_BYTES_MAX, rangeBytesMax: JOURNAL_RANGE_BYTES_MAX },
+        journalLimits: {
+          ownSyncsMax: 0,
+          fileBytesMax: JOURNAL_FILE_BYTES_MAX,
+          fileMsMax: JOURNAL_FILE_MS_MAX,
+          rangeBytesMax: JOURNAL_RANGE_BYTES_MAX,
+        },
         openThreads: (ports) => new EventLoopThreads({ ...ports, disk: threadDisk }),
         memoryBytesMax: () => MEMORY_BYTES,
         bootId: () => `boot ${boots} of ${host}`,

@@ -48,6 +48,8 @@ export class DirectoryReplacement implements AsyncDisposable {
       onMessage: (answer) => this.#hear(answer as ReplacementAnswer),
       onFailure: (error) => this.#failed(error),
     })
+    // A program must not end while it waits for a replacement.
+    this.#thread.keepProcess()
     this.#thread.post({ ...replacement, id } satisfies ReplacementRequest)
     return replaced.promise
   }

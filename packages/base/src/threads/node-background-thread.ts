@@ -13,9 +13,10 @@ class NodeBackgroundThreads implements BackgroundThreads {
     // Warnings of Node about its own new functions are for those who write the code, not for the log.
     const execArgv = ['--disable-warning=ExperimentalWarning']
     const worker = new Worker(module, { workerData: options.data, execArgv })
-    worker.unref()
     worker.on('message', options.onMessage)
     worker.on('error', options.onFailure)
+    // After the listeners, because a listener for messages keeps the process alive again.
+    worker.unref()
     return {
       post: (message) => worker.postMessage(message),
       keepProcess: () => worker.ref(),

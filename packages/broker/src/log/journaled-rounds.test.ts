@@ -122,3 +122,24 @@ test('a single log syncs its own file where the journal is no faster', async () 
   await appendInTurn(fixture, log, { count: 20 })
   assert.equal(await appendInTurn(fixture, log), 0)
 })
+
+test('a log that uses the journal for its speed syncs its own file after each 256 KiB', async () => {
+  const { fixture, log } = await onDisk({ journal: 1, segment: 3 })
+  await appendInTurn(fixture, log, { count: 20 })
+  assert.equal(await appendInTurn(fixture, log, { valueBytes: 10_000 }), 97)
+})
+
+test('no round waits until the journal has begun a file, if the log can sync its own', async () => {
+  const fixture = new LogFixture({
+    syncMs: (path) => (path === dirname(DIRECTORY) ? 20 : path.includes('journal') ? 1 : 3),
+  })
+  const log = await fixture.finished(fixture.open({ journal: await fixture.finished(openJournal(fixture, {})) }))
+  await appendInTurn(fixture, log, { count: 1 })
+  let journaled = 0
+  for (let i = 0; i < 50; i++) {
+    const startedMs = fixture.time.monotonicMs()
+    journaled += await appendInTurn(fixture, log, { count: 1 })
+    assert.ok(fixture.time.monotonicMs() - startedMs <= 3)
+  }
+  assert.ok(journaled > 20)
+})

@@ -38,6 +38,8 @@ export class JournaledRounds {
   /** The last batch that was appended. */
   #last: { readonly segment: Segment; bytes: number; crc: number } | null = null
   #lastRound: RoundEnd | null = null
+  /** Where the last round ended in its segment that synced the log's own files. */
+  #settledPosition = 0
 
   constructor(options: JournaledRoundsOptions) {
     this.#journal = options.journal
@@ -48,6 +50,7 @@ export class JournaledRounds {
     if (lastBatch === null) return
     this.#last = { segment, ...lastBatch }
     this.#lastRound = this.begin()
+    this.#settledPosition = segment.writtenBytes
   }
 
   /** The last batch that was appended, if it is in this segment; null if it is not known. */
@@ -92,7 +95,8 @@ export class JournaledRounds {
     if (last === null || end === null || last.segment !== end.segment) return null
     const { segment, position, bytes: previousBytes, crc: previousCrc } = last
     const bytes = end.position - position
-    if (bytes === 0 || !this.#journal.isWorth(bytes) || syncedOffset < this.#tail.startOffset) return null
+    if (bytes === 0 || syncedOffset < this.#tail.startOffset) return null
+    if (!this.#journal.isWorth(bytes, position - this.#settledPosition)) return null
     const request = { offset: syncedOffset, maxOffset: Number.POSITIVE_INFINITY, maxBytes: bytes, minOneBatch: false }
     const lease = this.#tail.read(request)
     if (lease === null) return null
@@ -106,20 +110,20 @@ export class JournaledRounds {
     }
   }
 
-  /** As `Journal.timeOwnSync`, for a round that syncs nothing but the segment of `end`. */
+  /** As `SyncChoice.time`, for a round that syncs nothing but the segment of `end`. */
   timeOwnSync(end: RoundEnd): (() => void) | null {
-    const last = this.#lastRound
-    if (last === null || last.segment !== end.segment || last.position === end.position) return null
-    return this.#journal.timeOwnSync(end.position - last.position)
+    if (this.#lastRound?.segment !== end.segment || end.position === this.#settledPosition) return null
+    return this.#journal.choice.time('own file', end.position - this.#settledPosition)
   }
 
-  /** As `Journal.noteDue`. */
+  /** As `SyncChoice.noteDue`. */
   noteDue(isDue: boolean): void {
-    this.#journal.noteDue(isDue)
+    this.#journal.choice.noteDue(isDue)
   }
 
-  /** The log's own files have everything. */
-  settled(): void {
+  /** The log's own files have everything up to `end`, where a round has ended. Null also for a log that is removed. */
+  settled(end: RoundEnd | null): void {
+    this.#settledPosition = end?.position ?? 0
     this.#journal.settled(this.#name)
   }
 

@@ -398,7 +398,7 @@ export class LogWriter {
     for (const { synced } of files) synced()
     if (this.#state.failure === null) {
       this.#settledOffset = round.offset
-      this.journaling?.settled()
+      this.journaling?.settled(end)
     }
     this.#endRound(round)
   }

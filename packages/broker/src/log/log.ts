@@ -475,7 +475,7 @@ export class Log {
   async abandon(): Promise<void> {
     await this.#close()
     this.#segments.abandon()
-    this.#writer.journaling?.settled()
+    this.#writer.journaling?.settled(null)
   }
 
   /**

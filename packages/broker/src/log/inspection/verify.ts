@@ -16,6 +16,7 @@ import {
   CLEANED_SUFFIX,
   DELETED_SUFFIX,
   FAILED_SYNC_SUFFIX,
+  JOURNAL_PREFIX,
   LOG_SUFFIX,
   META_PROPERTIES_NAME,
   offsetInName,
@@ -38,6 +39,8 @@ export interface Verified {
 }
 
 const LOST_END = 'the log has lost its end, or is another one'
+const IN_JOURNAL = 'the segments may lack records that it has; a start restores them, and an orderly stop removes it'
+const END_IN_JOURNAL = 'a start restores what the journal has of it; check again after that'
 const FAR_BEHIND = 'a start that follows no orderly stop reads them all: it takes longer'
 /** A recovery point is reported if so many segments lie wholly behind it. */
 const SEGMENTS_BEHIND_NOTED = 2
@@ -89,7 +92,13 @@ async function addSegment(path: string, name: string, { verified, options }: Cou
 
 async function verifyLogDirectory(path: string, verified: Verified, options: VerifyOptions): Promise<void> {
   const logs = new Map<string, Extent>()
-  for (const { name, isDirectory } of options.disk.list(path)) {
+  const entries = options.disk.list(path)
+  const journal = entries.find(({ name }) => name.startsWith(JOURNAL_PREFIX) && !name.endsWith(DAMAGED_SUFFIX))
+  if (journal !== undefined) {
+    const file = `${path}/${journal.name}`
+    options.report({ file, position: null, problem: 'it is a journal', meaning: IN_JOURNAL, severity: 'note' })
+  }
+  for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
     const directory = `${path}/${name}`
     // In a local cluster each broker has its log directory here, whose name may look like that of a partition.
@@ -99,7 +108,9 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   }
   for (const name of [RECOVERY_POINT_NAME, LOG_START_NAME, HIGH_WATERMARK_NAME, CLEANER_OFFSET_NAME]) {
     const file = `${path}/${name}`
-    if (options.disk.exists(file)) verifyCheckpoint(file, logs, options)
+    // A recovery point covers only what is durable in the segments.
+    const mayBeInJournal = journal !== undefined && name !== RECOVERY_POINT_NAME
+    if (options.disk.exists(file)) verifyCheckpoint(file, { logs, mayBeInJournal }, options)
   }
 }
 
@@ -109,7 +120,13 @@ interface Extent {
   readonly baseOffsets: readonly number[]
 }
 
-function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { disk, report }: VerifyOptions): void {
+interface CheckedLogs {
+  readonly logs: ReadonlyMap<string, Extent>
+  /** Whether the checkpoint may name records that only the journal has. */
+  readonly mayBeInJournal: boolean
+}
+
+function verifyCheckpoint(file: string, { logs, mayBeInJournal }: CheckedLogs, { disk, report }: VerifyOptions): void {
   try {
     for (const { topic, partition, offset } of parseOffsets(disk.readFile(file), file)) {
       const log = logs.get(`${topic}-${partition}`)
@@ -117,7 +134,9 @@ function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { dis
       const tell = (rest: string, meaning: string, severity: Finding['severity']) =>
         report({ file, position: null, problem: said + rest, meaning, severity })
       if (log === undefined) continue
-      if (offset > log.endOffset) tell(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
+      const end = `whose log ends at ${log.endOffset}`
+      if (offset > log.endOffset && mayBeInJournal) tell(end, END_IN_JOURNAL, 'rebuilt')
+      else if (offset > log.endOffset) tell(end, LOST_END, 'damage')
       const behind = log.baseOffsets.filter((base) => base >= offset).length
       if (file.endsWith(RECOVERY_POINT_NAME) && behind >= SEGMENTS_BEHIND_NOTED)
         tell(`and ${behind} segments lie behind that`, FAR_BEHIND, 'note')

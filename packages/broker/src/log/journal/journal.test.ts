@@ -209,6 +209,38 @@ test('a full file is followed by the next one, its logs settle, and it is remove
   assert.match(world.files[0]!, /^\.ottla_journal_2_/)
 })
 
+test('a file is removed after a minute, so that an idle broker keeps no copies of records', async () => {
+  const world = new World()
+  const [log] = logsOf(world, 1)
+  const journal = await world.open({ fileBytesMax: 1 << 20 })
+  const filesAfter = async (ms: number): Promise<number> => {
+    world.time.advance(ms)
+    journal.checkFiles()
+    await world.time.until(world.time.sleep(1))
+    return world.files.length
+  }
+  await log!.append(journal, 'one')
+  assert.deepEqual([await filesAfter(59_000), await filesAfter(1_000), log!.settledCount], [1, 0, 1])
+  assert.equal(await log!.append(journal, 'two'), true)
+  world.restart()
+  await world.open()
+  assert.ok(log!.content.equals(log!.expected))
+})
+
+test('a log that cannot settle does not let the age of files fill the journal', async () => {
+  const world = new World()
+  const [stuck, other] = logsOf(world, 2)
+  const journal = await world.open({ fileBytesMax: 1 << 20 })
+  stuck!.settle = () => assert.fail('The disk has failed')
+  await stuck!.append(journal, 'needs the first file')
+  for (let minute = 0; minute < 10; minute++) {
+    await world.time.until(world.time.sleep(60_000))
+    journal.checkFiles()
+    assert.equal(await other!.append(journal, `minute ${minute}`), true)
+  }
+  assert.equal(world.files.length, 2)
+})
+
 test('a journal that may not begin another file takes no more batches, until a log settles', async () => {
   const world = new World()
   const [stuck, other] = logsOf(world, 2)
@@ -418,18 +450,18 @@ test('if a file of the journal is removed, the logs settle, and the next batches
   const world = new World()
   const [idle, busy] = logsOf(world, 2)
   const journal = await world.open({ fileBytesMax: 1 << 20 })
-  journal.lookForFiles()
+  journal.checkFiles()
   await Promise.all([idle!, busy!].map((log) => log.append(journal, 'in the lost file')))
-  journal.lookForFiles()
+  journal.checkFiles()
   world.disk.remove(`/data/${world.files[0]}`)
   const late = busy!.append(journal, 'on its way')
-  for (let i = 0; i < 2; i++) journal.lookForFiles()
+  for (let i = 0; i < 2; i++) journal.checkFiles()
   assert.equal(await late, true)
   await world.time.settle()
   assert.deepEqual([idle!.settledCount, busy!.settledCount], [1, 1])
   assert.match(world.logger.lines[0]!.message, /^A file of the journal was removed/)
   assert.equal(await busy!.append(journal, 'in the next file'), true)
-  journal.lookForFiles()
+  journal.checkFiles()
   assert.equal(world.logger.lines.length, 1, 'It is told once')
   world.restart()
   await world.open()
@@ -446,7 +478,7 @@ test('a log that failed is opened with its own files if those of the journal are
   await log!.append(journal, 'acknowledged')
   world.disk.remove(`/data/${world.files[0]}`)
   for (let i = 0; i < 3; i++) {
-    journal.lookForFiles()
+    journal.checkFiles()
     await world.time.settle()
   }
   assert.deepEqual([journal.stuckCount, world.logger.lines.length], [1, 1])
@@ -690,7 +722,7 @@ test('batches are not even copied while the disk can sync the files of all logs 
   world.syncs = new SyncQueue(world.process, { concurrency: 2 })
   const journal = await world.open({ ownSyncsMax: Number.POSITIVE_INFINITY })
   const areWorth = [true, true, false].map((isDue) => {
-    journal.noteDue(isDue)
+    journal.choice.noteDue(isDue)
     return journal.isWorth(100)
   })
   assert.deepEqual(areWorth, [false, true, false])

@@ -4,16 +4,12 @@
  * their own files as without a journal, and sync them later. After a crash the journal restores what these files lack, before any log
  * is opened (restore-log.ts).
  *
- * Small groups overwrite zeros that an earlier sync has made durable, so their sync commits no metadata of the file system. Where that is
- * measured to be faster than the sync of a segment (sync-times.ts), even a single log gives its few batches to the journal.
+ * The journal does not always pay: sync-choice.ts says when a log syncs its own file instead. Such a log does not wait until the journal has
+ * synced its last batches.
  *
- * Otherwise the journal leaves logs to their own syncs, if the disk can do all of these at the same time. That takes no longer, and nothing
- * is written twice. Such logs do not wait until the journal has synced its last batches. The more bytes they have, the
- * longer the syncs may take. A log with many new bytes always syncs its own file, unless many others wait for that: see `isWorth`.
- *
- * Bounds: when a file of the journal is full, the next one begins, and the logs with batches in earlier files settle: they sync their
- * own files, a few at a time (journal-files.ts). While there are `FILES_MAX` files, the journal takes no more batches, and each log
- * syncs its own files. So a journal stays small, and a start short.
+ * Bounds: when a file of the journal is full or a minute old, it ends, and the logs with batches in it settle: they sync their own files,
+ * a few at a time (journal-files.ts). While there are `FILES_MAX` files, the journal takes no more batches, and each log syncs its own
+ * files. So a journal stays small, and a start short.
  *
  * Before a log is cut, compacted, or begun anew in a directory of the same name, the journal forgets its batches, durably. Otherwise a
  * crash would bring them back. The first batches of a log since it was opened forget what is older: recovery may have cut the log, and
@@ -27,6 +23,7 @@ import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
+import { GroupWriter, isDiskFull } from './group-writer.ts'
 import {
   FILES_MAX,
   type GatheredBatches,
@@ -34,38 +31,22 @@ import {
   type JournalFilesOptions,
   type Settle,
 } from './journal-files.ts'
-import { BLOCK_BYTES, GroupBuffer, type JournaledRange } from './journal-format.ts'
-import { SyncTimes } from './sync-times.ts'
+import { GroupBuffer, type JournaledRange } from './journal-format.ts'
+import { type ChoiceLimits, SyncChoice } from './sync-choice.ts'
 
 /** With more bytes, the next file begins. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
-/** The sync of a larger range costs less than writing it twice. */
-const RANGE_BYTES_MAX = 20 * 1024
-/**
- * The same while many files wait for a sync. Logs that have gathered much meanwhile would otherwise stay with their own syncs, and these
- * slow.
- */
-const BUSY_RANGE_BYTES_MAX = 64 * 1024
-/** Many files wait if a log would get its own sync only after so many times the duration of one. */
-const BUSY_TURNS = 8
-/** For so many bytes that need not be written twice a log waits for the duration of one more sync. */
-const TURN_BYTES = 8 * 1024
+/** After this time the logs settle and the file is removed, so that deleted records do not stay in it. */
+const FILE_MS_MAX = 60_000
 /** A larger group would delay all logs for the sake of one. */
 const GROUP_BYTES_MAX = 8 * 1024 * 1024
-/** For a larger group, zeros would cost more than the commit of metadata that they save. */
-const SMALL_GROUP_BYTES_MAX = 32 * 1024
-/** A file gets this share of its size as zeros at once: 256 KiB. The group that is synced with them waits longer. */
-const FILLS_OF_FILE = 64
-const FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT'])
 
 /** For tests. */
-export interface JournalLimits {
+export interface JournalLimits extends ChoiceLimits {
   /** Default: `FILE_BYTES_MAX`. */
   readonly fileBytesMax?: number
-  /** How many logs at one time may sync their own files. Default: any number, while the disk is not busy. */
-  readonly ownSyncsMax?: number
-  /** Default: `RANGE_BYTES_MAX`. */
-  readonly rangeBytesMax?: number
+  /** Default: `FILE_MS_MAX`. */
+  readonly fileMsMax?: number
 }
 
 export interface JournalOptions extends JournalFilesOptions, JournalLimits {
@@ -81,20 +62,16 @@ export interface JournalOptions extends JournalFilesOptions, JournalLimits {
 
 /** The file that is written to. */
 interface CurrentFile {
-  readonly file: DiskFile
+  readonly groups: GroupWriter
   readonly key: Buffer
-  /** Where the next group begins. */
-  position: number
-  /** Where the zeros end that were written last. */
-  filledTo: number
+  readonly begunMs: number
 }
 
 export class Journal {
+  readonly choice: SyncChoice
   readonly #options: JournalOptions
   readonly #files: JournalFiles
   readonly #fileBytesMax: number
-  readonly #ownSyncsMax: number
-  readonly #rangeBytesMax: number
   /** The entries of the next group. */
   readonly #group = new GroupBuffer()
   /** The logs that have them. Null: the log has no batches among them. */
@@ -107,22 +84,17 @@ export class Journal {
   /** The next group begins another file. */
   #isFileOver = false
   #current: CurrentFile | null = null
-  #zeros: Buffer | null = null
-  readonly #times = new SyncTimes()
   #isSyncing = false
   /** The journal is the faster way for a log of the next group. */
   #isFaster = false
   #groupNumber = 0
-  /** The logs whose next round of syncing is due and has not begun. */
-  #dueLogs = 0
   #isOn: boolean
 
   private constructor(options: JournalOptions) {
     this.#options = options
     this.#files = new JournalFiles(options)
     this.#fileBytesMax = options.fileBytesMax ?? FILE_BYTES_MAX
-    this.#ownSyncsMax = options.ownSyncsMax ?? Number.POSITIVE_INFINITY
-    this.#rangeBytesMax = options.rangeBytesMax ?? RANGE_BYTES_MAX
+    this.choice = new SyncChoice(options)
     this.#isOn = options.isOn
   }
 
@@ -147,37 +119,24 @@ export class Journal {
     return this.#files.count === 0
   }
 
-  /** The next round of a log has become due, or is not due any more. */
-  noteDue(isDue: boolean): void {
-    this.#dueLogs += isDue ? 1 : -1
-    assert(this.#dueLogs >= 0, 'A round is due before it begins')
-  }
-
-  /** Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. */
-  isWorth(bytes: number): boolean {
-    const { syncs, directory } = this.#options
-    const logs = 1 + this.#dueLogs
-    if (this.#isSmall(bytes, logs) && this.#times.choose(this.#isSyncing) === 'journal') {
+  /**
+   * Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. `unsettledBytes` of
+   * the log are durable in the journal alone.
+   */
+  isWorth(bytes: number, unsettledBytes = 0): boolean {
+    const state = { unsettledBytes, groupBytes: this.#group.bytes, isSyncing: this.#isSyncing }
+    if (this.#isOn && this.choice.isJournalFaster(bytes, state) && this.#isReady()) {
       this.#isFaster = true
       return true
     }
-    // `#isNeedless` would usually come to the same result, but only after the batches were copied.
-    if (this.#next === null && logs <= this.#ownSyncsMax && syncs.turnsFor(logs, directory) <= 1) return false
-    if (bytes <= this.#rangeBytesMax) return true
-    return bytes <= BUSY_RANGE_BYTES_MAX && syncs.turnsFor(1, directory) > BUSY_TURNS
+    return this.choice.isWorthSharing(bytes, this.#next !== null)
   }
 
-  /** Whether the next group stays small if so many logs add so many bytes each. */
-  #isSmall(bytes: number, logs: number): boolean {
-    return bytes <= this.#rangeBytesMax && this.#group.bytes + logs * bytes <= SMALL_GROUP_BYTES_MAX
-  }
-
-  /** A log begins to sync its own file for so many new bytes. It calls the result, if there is one, when the sync has succeeded. */
-  timeOwnSync(bytes: number): (() => void) | null {
-    if (bytes > this.#rangeBytesMax) return null
-    const { clock } = this.#options
-    const startedMs = clock.monotonicMs()
-    return () => this.#times.note('own file', clock.monotonicMs() - startedMs)
+  /** Whether a file has room for the next group. If not, one begins meanwhile: a log's own sync takes less time than that. */
+  #isReady(): boolean {
+    if (!this.#isCurrentFull) return true
+    if (this.#writing === null && !this.#isFull) this.#work(this.#beginFile())
+    return false
   }
 
   /**
@@ -204,7 +163,7 @@ export class Journal {
     return this.#files.count >= FILES_MAX && this.#isCurrentFull
   }
   get #isCurrentFull(): boolean {
-    return this.#current === null || this.#current.position >= this.#fileBytesMax
+    return this.#current === null || this.#current.groups.isFull
   }
 
   /** The own files of the log have everything, durably; or nobody needs it any more. */
@@ -238,11 +197,20 @@ export class Journal {
     return durableSegment
   }
 
+  /** Called regularly. */
+  checkFiles(): void {
+    this.#lookForFiles()
+    const { clock, fileMsMax = FILE_MS_MAX } = this.#options
+    const isOld = this.#current !== null && clock.monotonicMs() - this.#current.begunMs >= fileMsMax
+    // An earlier file is still needed by a log that has failed. Each further file would bring the journal closer to `FILES_MAX`.
+    if (isOld && this.#files.count === 1) void this.#empty().catch(() => {})
+  }
+
   /**
-   * Called regularly. If a file was removed while the broker runs, the logs settle, and the journal goes on with another one: a loss of
+   * If a file was removed while the broker runs, the logs settle, and the journal goes on with another one: a loss of
    * power would take what was in the lost file alone.
    */
-  lookForFiles(): void {
+  #lookForFiles(): void {
     if (!this.#files.findLost()) return
     const { logger, directory } = this.#options
     logger.error(
@@ -281,7 +249,12 @@ export class Journal {
   readonly #write = (): void => {
     if (this.#next !== null && this.#isNeedless) this.#leave()
     if (this.#next === null || this.#writing !== null) return
-    this.#writing = this.#writeNext(this.#next).then(() => {
+    this.#work(this.#writeNext(this.#next))
+  }
+
+  /** The next group waits for this work on the files. */
+  #work(work: Promise<unknown>): void {
+    this.#writing = work.then(() => {
       this.#writing = null
       if (this.#isFileOver) this.#endFile()
       this.#write()
@@ -304,11 +277,7 @@ export class Journal {
 
   /** Whether the logs of the next group are better off with their own syncs. */
   get #isNeedless(): boolean {
-    if (this.#isFaster) return false
-    const { syncs, directory } = this.#options
-    const { size } = this.#gathered
-    const turnsMax = 1 + Math.floor(this.#group.bytes / size / TURN_BYTES)
-    if (size > this.#ownSyncsMax || syncs.turnsFor(size, directory) > turnsMax) return false
+    if (this.#isFaster || !this.choice.areOwnSyncsBetter(this.#gathered.size, this.#group.bytes)) return false
     return this.#gathered.values().every((batches) => batches !== null)
   }
 
@@ -319,7 +288,8 @@ export class Journal {
     this.#endFile()
     try {
       const { path, key } = await this.#files.begin()
-      this.#current = { file: this.#options.disk.open(path), key, position: 0, filledTo: 0 }
+      const begunMs = this.#options.clock.monotonicMs()
+      this.#current = { groups: new GroupWriter(this.#options.disk.open(path), this.#fileBytesMax), key, begunMs }
       return true
     } catch (error) {
       this.#failed(error)
@@ -329,21 +299,17 @@ export class Journal {
 
   #endFile(): void {
     this.#isFileOver = false
-    this.#current?.file.close()
+    this.#current?.groups.file.close()
     this.#current = null
     this.#files.end()
   }
 
   async #writeGroup(): Promise<boolean> {
-    const current = this.#current
-    assert(current !== null, 'A file is open')
-    const { position } = current
-    const isSmall = this.#group.bytes <= SMALL_GROUP_BYTES_MAX
+    assert(this.#current !== null, 'A file is open')
+    const { groups, key } = this.#current
+    const { bytes } = this.#group
     try {
-      const bytes = this.#group.seal({ key: current.key, number: this.#groupNumber })
-      if (isSmall) this.#fill(current, position + bytes.length)
-      current.file.write(bytes, position)
-      current.position += bytes.length
+      groups.write(this.#group.seal({ key, number: this.#groupNumber }))
       this.#groupNumber++
     } catch (error) {
       this.#failed(error)
@@ -353,46 +319,29 @@ export class Journal {
     const renewed = this.#renewed
     this.#clear()
     try {
-      await this.#sync(current.file, isSmall)
+      await this.#sync(groups.file, bytes)
       for (const name of renewed) this.#files.noteOld(name, false)
       return true
     } catch (error) {
       this.#failed(error)
-      if (isFull(error)) {
-        // The next group takes the place of this one, which would look like damage if the disk has lost it.
-        current.position = position
+      if (isDiskFull(error)) {
+        // The group would look like damage if the disk has lost it, and later ones follow.
+        groups.takeBack()
         this.#groupNumber--
       }
       return false
     }
   }
 
-  /** Writes zeros behind a group that ends at `from`, unless there are some. Throws DiskError. */
-  #fill(current: CurrentFile, from: number): void {
-    if (from < current.filledTo || from >= this.#fileBytesMax) return
-    this.#zeros ??= Buffer.alloc(
-      Math.max(2, Math.floor(this.#fileBytesMax / FILLS_OF_FILE / BLOCK_BYTES)) * BLOCK_BYTES,
-    )
-    const zeros = this.#zeros.subarray(0, this.#fileBytesMax - from)
-    current.filledTo = from + zeros.length
-    try {
-      current.file.write(zeros, from)
-    } catch (error) {
-      // The group may fit all the same.
-      if (!isFull(error)) throw error
-    }
-  }
-
-  async #sync(file: DiskFile, isTimed: boolean): Promise<void> {
-    const { clock, syncs } = this.#options
-    const startedMs = clock.monotonicMs()
+  async #sync(file: DiskFile, bytes: number): Promise<void> {
+    const timed = this.choice.time('journal', bytes)
     this.#isSyncing = true
     try {
-      await syncs.syncAtOnce(file)
+      await this.#options.syncs.syncAtOnce(file)
+      timed?.()
     } finally {
       this.#isSyncing = false
     }
-    if (isTimed) this.#times.note('journal', clock.monotonicMs() - startedMs)
   }
 
   /** The next group is empty. */
@@ -410,7 +359,7 @@ export class Journal {
 
   #failed(error: unknown): void {
     if (!(error instanceof DiskError)) throw error
-    if (isFull(error) || !this.#isOn) return
+    if (isDiskFull(error) || !this.#isOn) return
     this.#isOn = false
     const { logger, directory } = this.#options
     logger.error(
@@ -419,8 +368,4 @@ export class Journal {
     )
     void this.#empty().catch(() => {})
   }
-}
-
-function isFull(error: unknown): boolean {
-  return error instanceof DiskError && FULL_CODES.has(error.code)
 }

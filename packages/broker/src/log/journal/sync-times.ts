@@ -19,7 +19,6 @@ const COPY_FACTOR = 1.15
 const BUSY_FACTOR = 1.5
 /** After so many syncs of one way in a row, the other way is timed again. */
 const STREAK_MAX = 1024
-/** The first syncs of a log's own file after such a streak also write all that was durable in the journal alone. */
 const PROBES = 3
 
 class RecentSyncs {

@@ -45,7 +45,7 @@ export class LostFiles implements Disposable {
     this.#timer = this.#options.timers.after(INTERVAL_MS, () => {
       for (const directory of this.#options.directories) {
         if (directory.isEmptied) this.#options.onEmptied(directory)
-        directory.journal?.lookForFiles()
+        directory.journal?.checkFiles()
       }
       this.#look(LOGS_MAX)
       this.start()

@@ -199,7 +199,13 @@ export class LogProcess {
     })
     const directories = this.#directories
     for (const directory of directories) {
-      const journal = { isOn: machine.hasJournal, directories, fileBytesMax: JOURNAL_FILE_BYTES_MAX, ownSyncsMax: 0 }
+      const journal = {
+        isOn: machine.hasJournal,
+        directories,
+        fileBytesMax: JOURNAL_FILE_BYTES_MAX,
+        fileMsMax: 0,
+        ownSyncsMax: 0,
+      }
       await this.until(
         directory.openJournal({ ...journal, random: seededRandom('keys'), clock: time, timers: time, logger }),
       )
