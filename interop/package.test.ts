@@ -28,8 +28,8 @@ const MEGABYTE = 1e6
 /** The size of the download. */
 const PACKED_BYTES_MAX = 3 * MEGABYTE
 /** What every start reads. Raise it only for code that each broker needs to become ready. */
-const START_FILES_MAX = 9
-const START_BYTES_MAX = 1.74 * MEGABYTE
+const START_FILES_MAX = 10
+const START_BYTES_MAX = 1.76 * MEGABYTE
 
 const PROGRAM = `
 import { AssignedConsumer, openClient, Producer } from 'ottla'

@@ -67,6 +67,8 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/broker/src/broker-process.ts': ['process'],
   'packages/broker/src/default-ports.ts': ['process'],
   'packages/cli/src/main.ts': ['process'],
+  // It runs before packages/base is loaded.
+  'packages/ottla/src/code-cache.ts': ['process', 'node:fs', 'setTimeout'],
   // In a browser, this file has the part of packages/base.
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
   'packages/simulator/src/main.ts': ['process', 'node:child_process'],

@@ -122,13 +122,12 @@ const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Puts what a start loads into six files, because each file costs a start almost a millisecond. The thread of the metadata store loads
- * the first. The first two are enough to start that thread, which then gets ready while the others are loaded. A process that starts
+ * Puts what a start loads into five files, because each file costs a start almost a millisecond. The thread of the metadata store loads
+ * the first, which is also enough to start that thread, which then gets ready while the others are loaded. A process that starts
  * other brokers does not load the last. Each file takes what its modules import, unless an earlier file has it.
  */
 const START_FILES = [
-  { name: 'store', entries: [STORE_THREAD], holds: () => true },
-  { name: 'start-up', entries: [COMMAND.start], holds: () => true },
+  { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },
   { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) },
   {
     name: 'log',
@@ -241,7 +240,7 @@ async function main(): Promise<void> {
   rmSync(DIST, { recursive: true, force: true })
   await build({
     ...COMMON,
-    entry: { ...PUBLIC, ...COMMAND },
+    entry: { ...PUBLIC, ...COMMAND, 'code-cache': join(SOURCES, 'ottla/src/code-cache.ts') },
     dts: false,
     plugins: [threadModules, nodeModules, importsOnce, smallPackages, licenses],
     deps: { onlyBundle: false },

@@ -24,6 +24,9 @@ function main() {
   if (process.argv[2] === 'help' && process.argv[3] === 'start') process.argv.splice(2, 2, 'start', '--help')
   const isStart = process.argv[2] === 'start'
   if (isStart) process.argv.splice(2, 1)
+  const startsBroker = isStart && !process.argv.some((argument) => /^(--help|-h|--version|-V)$/.test(argument))
+  if (startsBroker && !process.env.NODE_DISABLE_COMPILE_CACHE)
+    require('./code-cache.cjs').useCodeCache(__dirname, cache)
   require(isStart ? './start.cjs' : './cli.cjs')
 }
 

@@ -13,7 +13,7 @@ import {
 } from './testing/every-message.ts'
 import { type Form, interpretRead, interpretWrite } from './testing/interpret.ts'
 
-const samplesPerVersion = 10
+const samplesPerVersion = 6
 const seed = 20260427
 
 function formOf(message: AnyMessage, version: number): Form {

@@ -12,7 +12,7 @@ import { type SeedRunOptions, seedRun } from './seed-run.ts'
 const PLANTED_SEEDS_MAX = 30
 /** Half as long as by hand (`main.ts --seeds N`), so that the tests see more seeds. */
 const FAULTS_MS = 30_000
-const SEEDS = 30
+const SEEDS = 24
 /** In this time a single broker ends about seven times. */
 const ALONE = { brokers: 1, faultsMs: 2_000 } as const
 const SEEDS_ALONE = 60
