@@ -46,6 +46,6 @@ test('the choice follows a disk that changes, in both directions', () => {
 
 test('a log waits for a running sync of the journal only where its own sync would end later', () => {
   assert.equal(trained(EXT4).choose(true), 'journal')
-  const close = trained({ journal: 0.9, 'own file': 1.2 })
+  const close = trained({ journal: 0.75, 'own file': 1.2 })
   assert.deepEqual([close.choose(false), close.choose(true)], ['journal', 'own file'])
 })

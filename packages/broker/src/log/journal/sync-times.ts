@@ -13,10 +13,10 @@ const SAMPLES_MIN = 8
 const SAMPLES_MAX = 32
 /** A sync that is faster than this costs less than a second copy of its batches. */
 const CHEAP_SYNC_MS = 0.1
-/** The journal has to be so much faster, because it writes the batches twice. */
-const COPY_FACTOR = 1.15
-/** A running sync of the journal has to end first. On average half of it is left. */
-const BUSY_FACTOR = 1.5
+/** The journal has to be so much faster: it writes the batches twice, and its times leave out the zeros and the turns of its files. */
+const IDLE_FACTOR = 1.4
+/** The same while a sync of the journal is running, which has to end first. */
+const BUSY_FACTOR = 1.75
 /** After so many syncs of one way in a row, the other way is timed again. */
 const STREAK_MAX = 1024
 const PROBES = 3
@@ -63,6 +63,6 @@ export class SyncTimes {
     const journalMs = this.#recent.journal.durationMs
     if (ownMs === null || ownMs < CHEAP_SYNC_MS || this.#probe?.way === 'own file') return 'own file'
     if (journalMs === null || this.#probe !== null) return isJournalBusy ? 'own file' : 'journal'
-    return journalMs * COPY_FACTOR * (isJournalBusy ? BUSY_FACTOR : 1) < ownMs ? 'journal' : 'own file'
+    return journalMs * (isJournalBusy ? BUSY_FACTOR : IDLE_FACTOR) < ownMs ? 'journal' : 'own file'
   }
 }
