@@ -74,7 +74,7 @@ test('a value made for another version is written, or refused, by compiled and i
       if (compiled === 'refused') refused++
     }
   })
-  assert.ok(refused > 1000)
+  assert.ok(refused > 100 * samplesPerVersion, `${refused} values were refused`)
 })
 
 test('a message that is cut off anywhere is refused', () => {
