@@ -166,6 +166,27 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
+  test('a time or an offset that is typed in part stays in its field when the page is drawn again', async () => {
+    await fill()
+    const page = await console.open(`/topics/orders?from=time:${Date.UTC(2026, 11, 22, 9)}`, { timezoneId: 'UTC' })
+    // The event leaves the focus where it is.
+    const drawAgain = () => page.locator('.record-bar .phone-only').dispatchEvent('click')
+    await page.getByLabel('From a time').focus()
+    await page.keyboard.type('122220')
+    await drawAgain()
+    await page.keyboard.type('25')
+    await page.waitForURL(new RegExp(`from=time%3A${Date.UTC(2025, 11, 22, 9)}`))
+    await page.goBack()
+    await page.waitForFunction('document.querySelector(".start input").value === "2026-12-22T09:00"')
+    await page.getByLabel('Start', { exact: true }).selectOption('offset')
+    await page.getByLabel('From an offset').pressSequentially('4')
+    await drawAgain()
+    await page.keyboard.type('2')
+    await page.keyboard.press('Tab')
+    await page.waitForURL(/from=offset%3A42/)
+    await page.context().close()
+  })
+
   test('a search that waits counts no records of the last one, and goes on by itself when the broker is back', async () => {
     await fill()
     const page = await console.open('/topics/orders')

@@ -1,6 +1,6 @@
 /** The bar above the records: where to begin, which partition, what to find; live view and download. On a phone it is a sheet. */
 import { h, type JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
 import { after, LAST_INPUT_TIME, nowMs, rememberedList, rememberList, timeOfInput } from './browser.ts'
 import { useConsole } from './console-context.ts'
@@ -29,7 +29,7 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
   const [part, setPart] = useState(query.part)
   const [isOpen, setOpen] = useState(false)
   const recent = rememberedList(`searches.${topic}`, 'tab')
-  useEffect(() => {
+  useLayoutEffect(() => {
     setText(query.text)
     setPart(query.part)
   }, [query.text, query.part])
@@ -117,7 +117,9 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
   const { t, format } = useConsole()
   const [given, value = ''] = query.from.split(':') as [StartKind, string?]
   const [kind, setKind] = useState<StartKind>(given)
-  useEffect(() => setKind(given), [given])
+  useLayoutEffect(() => setKind(given), [given])
+  const time = useTyped(given === 'time' ? format.time(Number(value)).slice(0, 19).replace(' ', 'T') : '')
+  const offset = useTyped(given === 'offset' ? value : '')
   const choose = (next: StartKind): void => {
     setKind(next)
     if (next === 'newest' || next === 'oldest') show({ ...query, from: next })
@@ -139,7 +141,7 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
     kind === 'time'
       ? h('input', {
           ...{ type: 'datetime-local', step: 1, max: LAST_INPUT_TIME, 'aria-label': t.starts.time },
-          value: given === 'time' ? format.time(Number(value)).slice(0, 19).replace(' ', 'T') : '',
+          ...time,
           onChange: (event: Event) => chooseTime(inputOf(event)),
         })
       : null,
@@ -147,11 +149,18 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
     kind === 'offset'
       ? h('input', {
           ...{ type: 'number', min: 0, max: Number.MAX_SAFE_INTEGER, 'aria-label': t.starts.offset, placeholder: '0' },
-          value: given === 'offset' ? value : '',
+          ...offset,
           onChange: (event: Event) => show({ ...query, from: `offset:${inputOf(event) || 0}` }),
         })
       : null,
   )
+}
+
+/** The properties of a field that shows `given` until the user types. The typed text stays when the page is drawn again. */
+function useTyped(given: string): { value: string; onInput: (event: Event) => void } {
+  const [value, setValue] = useState(given)
+  useLayoutEffect(() => setValue(given), [given])
+  return { value, onInput: (event) => setValue(inputOf(event)) }
 }
 
 /** Saves what was found. Records that the list has cut are fetched whole first. */
