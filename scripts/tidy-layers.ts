@@ -80,8 +80,6 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
     imports: ['base'],
     only: {
       protocol: ['testing/schema.ts'],
-      broker: ['testing/log-crash/events.ts', 'testing/log-crash/seed-run.ts'],
-      simulator: ['composite-signals.ts', 'planted/bugs.ts', 'planted/plant.ts', 'seed-run.ts', 'tiered-run.ts'],
     },
   },
 }
@@ -103,6 +101,7 @@ const BROKER: readonly BrokerPart[] = [
   { path: 'metadata/image/metadata-image.ts', name: 'image', level: 0 },
   { path: 'config.ts', name: 'config', level: 0 },
   { path: 'config/', name: 'config', level: 0 },
+  { path: 'probes/', name: 'probes', level: 0 },
   { path: 'log/', name: 'log', level: 1 },
   { path: 'metadata/', name: 'metadata', level: 1, connects: true },
   { path: 'security/', name: 'security', level: 1 },

@@ -71,7 +71,12 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/ottla/src/code-cache.ts': ['process', 'node:fs', 'setTimeout'],
   // In a browser, this file has the part of packages/base.
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
-  'packages/simulator/src/main.ts': ['process', 'node:child_process'],
+  // The search runs outside the simulation: it starts processes, and reads and writes files of the repository.
+  'packages/simulator/src/main.ts': ['process', 'node:os'],
+  'packages/simulator/src/search/fuzz.ts': ['node:fs'],
+  'packages/simulator/src/search/model-files.ts': ['node:fs'],
+  'packages/simulator/src/search/worker.ts': ['process', 'node:child_process', 'setTimeout'],
+  'packages/simulator/src/search/worker-main.ts': ['process'],
 }
 
 /** Tests may use the real system, and may start processes and wait for them. */

@@ -1,7 +1,4 @@
-/**
- * fast-check with the seeds of `seeds.ts`, for tests: a fifth of the values of a property is the same in every run, and the
- * others follow from the commit. `TEST_SEED` and `TEST_SEEDS` do the same as there.
- */
+/** fast-check with the seeds of `seeds.ts`, for tests. The variables `TEST_SEED`, `TEST_SEEDS` and `TEST_SEEDS_FROM` apply as there. */
 import {
   assert as assertWithOneSeed,
   defaultReportMessage,
@@ -32,6 +29,8 @@ export function assert<Values>(
     if (!run.failed) return
     throw seedFailed({ seed: run.seed, file }, new Error(defaultReportMessage(run), { cause: run.errorInstance }))
   }
-  const ran = chosenRuns(numRuns).map((runs) => assertWithOneSeed(property as IProperty<Values>, { ...runs, reporter }))
+  const ran = chosenRuns({ file, count: numRuns }).map((runs) =>
+    assertWithOneSeed(property as IProperty<Values>, { ...runs, reporter }),
+  )
   if (property.isAsync()) return Promise.all(ran).then(() => undefined)
 }

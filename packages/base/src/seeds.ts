@@ -1,17 +1,25 @@
 /**
- * Runs a test suite with many seeds. A fifth of the seeds is the same in every run. The others follow from the commit: each commit
- * is tested with new seeds, and always with the same ones.
+ * The seeds of model and property tests. `npm test` uses fixed seeds, so the same tree gives the same result: 1, 2, 3 and so on, and the
+ * seeds that have failed once (regression-seeds.jsonl). `npm run fuzz` tries new ones.
  *
- *   TEST_SEED=7 scripts/node26 --test FILE         runs one seed again, as the message of a failure says
- *   TEST_SEEDS=1000 scripts/node26 --test FILE     runs more seeds
+ *   TEST_SEED=7 scripts/node26 --test FILE           runs one seed, as the message of a failure says
+ *   TEST_SEEDS=1000 scripts/node26 --test FILE       runs more seeds
+ *   TEST_SEEDS_FROM=500 scripts/node26 --test FILE   runs other seeds
  */
-import { execFileSync } from 'node:child_process'
-import { dirname } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** One of so many seeds is the same in every run. */
-const FIXED_ONE_IN = 5
-const ROOT = dirname(dirname(dirname(import.meta.dirname)))
+export const REPOSITORY_ROOT = dirname(dirname(dirname(import.meta.dirname)))
+/** One JSON object on each line. */
+export const REGRESSIONS_PATH = join(REPOSITORY_ROOT, 'regression-seeds.jsonl')
+
+/** A seed that has failed once. Those of the simulator have more fields. */
+export interface Regression {
+  /** A scenario of the simulator, or the path of a test file in the repository. */
+  readonly focus: string
+  readonly seed: number
+}
 
 export interface SeededSuite {
   /** `import.meta.url` of the test. */
@@ -21,62 +29,62 @@ export interface SeededSuite {
 }
 
 /**
- * Calls `run` with each seed, one after the other. The error of a failed seed names the seed and the command that runs it again.
- * Returns whether all seeds have run, and not a single one for TEST_SEED: only then a sum over all seeds says something.
+ * Calls `run` with each seed, one after the other. The error of a failed seed names the seed and the command that replays it. Returns
+ * whether the seeds were those of `npm test`: only then may a test assert a sum over all seeds, which other seeds can miss by chance.
  */
 export async function eachSeed(
   { file, count }: SeededSuite,
   run: (seed: number) => void | Promise<void>,
 ): Promise<boolean> {
-  const { single, wanted } = asked()
-  const seeds = single === null ? seedsOf(wanted ?? count) : [single]
-  for (const seed of seeds) {
+  const { single, wanted, from } = requested()
+  const fresh = Array.from({ length: wanted ?? count }, (_, index) => (from ?? 1) + index)
+  for (const seed of single === null ? [...fresh, ...regressionSeeds(file)] : [single]) {
     try {
       await run(seed)
     } catch (cause) {
       throw seedFailed({ seed, file }, cause as Error)
     }
   }
-  return single === null
+  return single === null && wanted === null && from === null
 }
 
-/** For properties, which try many values with one seed: which seeds, and how many values with each. */
-export function chosenRuns(count: number): { readonly seed: number; readonly numRuns: number }[] {
-  const { single, wanted } = asked()
-  const all = wanted ?? count
-  if (single !== null) return [{ seed: single, numRuns: all }]
-  const fixed = Math.ceil(all / FIXED_ONE_IN)
-  const [always, ofCommit] = seedsOf(2) as [number, number]
-  return [
-    { seed: always, numRuns: fixed },
-    { seed: ofCommit, numRuns: all - fixed },
-  ]
+/** For properties, which try many values with one seed: the seeds, and the number of values for each. */
+export function chosenRuns({ file, count }: SeededSuite): { readonly seed: number; readonly numRuns: number }[] {
+  const { single, wanted, from } = requested()
+  const seeds = single === null ? [from ?? 1, ...regressionSeeds(file)] : [single]
+  return seeds.map((seed) => ({ seed, numRuns: wanted ?? count }))
 }
 
 export function seedFailed({ seed, file }: { readonly seed: number; readonly file: string }, cause: Error): Error {
-  const again = `TEST_SEED=${seed} scripts/node26 --test ${fileURLToPath(file).slice(ROOT.length + 1)}`
-  return new Error(`Seed ${seed}: ${cause.message}\n  again: ${again}`, { cause })
+  const replay = `TEST_SEED=${seed} scripts/node26 --test ${pathOf(file)}`
+  return new Error(`Seed ${seed}: ${cause.message}\n  replay: ${replay}`, { cause })
 }
 
-/** What the caller of the tests wants. Null: nothing. */
-function asked(): { readonly single: number | null; readonly wanted: number | null } {
-  const { TEST_SEED: single, TEST_SEEDS: wanted } = process.env
-  return { single: single === undefined ? null : Number(single), wanted: wanted === undefined ? null : Number(wanted) }
+/** `text`: the content of the list. Default: that of the repository. */
+export function regressions(text = readFileSync(REGRESSIONS_PATH, 'utf8')): Regression[] {
+  return text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '')
+    .map((line) => JSON.parse(line) as Regression)
 }
 
-/** The fixed seeds begin with 1, the others with the first digits of the commit's hash. */
-export function seedsOf(count: number, hash = commit()): number[] {
-  const fixed = Math.ceil(count / FIXED_ONE_IN)
-  const first = Number.parseInt(hash.slice(0, 8), 16)
-  return Array.from({ length: count }, (_, at) => (at < fixed ? at + 1 : first + at - fixed))
+function regressionSeeds(file: string): number[] {
+  const path = pathOf(file)
+  return regressions().flatMap(({ focus, seed }) => (focus === path ? [seed] : []))
 }
 
-/** The hash of the commit. Outside of a git repository a fixed text. */
-function commit(): string {
-  try {
-    const args = ['rev-parse', 'HEAD']
-    return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim()
-  } catch {
-    return '0ddba115'
-  }
+function pathOf(file: string): string {
+  return relative(REPOSITORY_ROOT, fileURLToPath(file))
+}
+
+function requested(): { readonly [name in 'single' | 'wanted' | 'from']: number | null } {
+  return { single: variable('TEST_SEED'), wanted: variable('TEST_SEEDS'), from: variable('TEST_SEEDS_FROM') }
+}
+
+function variable(name: string): number | null {
+  const text = process.env[name]
+  if (text === undefined) return null
+  if (!/^\d+$/.test(text)) throw new Error(`${name} must be a whole number, not "${text}"`)
+  return Number(text)
 }

@@ -21,6 +21,7 @@ import type { JournalLimits } from './log/journal/journal.ts'
 import type { TailBudget } from './log/tail/tail-budget.ts'
 import type { SupportedFeature } from './metadata/image/features.ts'
 import type { MetadataStore } from './metadata/store/metadata-store.ts'
+import type { Probes } from './probes/probes.ts'
 
 export interface StartOptions {
   /** `memory` uses no disk, and all records are gone when the process ends: for tests. */
@@ -92,6 +93,8 @@ export interface BrokerPorts {
   readonly residentBytes: () => number
   /** For tests. See `Journal`. */
   readonly journalLimits?: JournalLimits
+  /** For the simulator. */
+  readonly probes?: Probes | undefined
 }
 
 const DEFAULTS = {

@@ -19,6 +19,7 @@ import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import type { Lie } from '@ottla/broker/testing/process-disk.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { ClientHosts } from './client-hosts.ts'
+import { ClusterProbes } from './cluster-probes.ts'
 import { FailingObjects } from './faults/failing-objects.ts'
 import {
   DATA_DIRECTORY,
@@ -31,6 +32,7 @@ import {
   type Version,
 } from './machine.ts'
 import { NO_PACE, type Pace } from './pace.ts'
+import type { Trial } from './search/trial.ts'
 import type { Absence, StoreTrouble } from './session-store.ts'
 
 export interface ClusterOptions {
@@ -50,6 +52,8 @@ export interface ClusterOptions {
   readonly version?: Version
   /** Default: nothing takes any time. */
   readonly pace?: Pace
+  /** Gives the brokers probes, which this trial controls and counts. */
+  readonly trial?: Trial
 }
 
 /** A process that was killed, or whose machine has lost power. */
@@ -76,6 +80,10 @@ export class SimulatedCluster implements AsyncDisposable {
   /** What `object.store` names on all brokers. */
   readonly objects: FailingObjects
   readonly clients: ClientHosts
+  /** Null without a trial. */
+  readonly probes: ClusterProbes | null
+  /** Called when a broker has exited because of an error. */
+  onFailed: ((id: number) => void) | null = null
   readonly #content = memoryContent()
   readonly #options: ClusterOptions
   readonly #machines = new Map<number, Machine>()
@@ -96,6 +104,9 @@ export class SimulatedCluster implements AsyncDisposable {
     const objects = { store: new MemoryObjectStore({ clock: time }), random: seededRandom(`objects ${options.seed}`) }
     this.objects = new FailingObjects({ ...objects, time })
     this.network = new MemoryNetwork({ timers: time, random: seededRandom(`network ${options.seed}`), distanceMs })
+    const { trial } = options
+    if (trial !== undefined) trial.clock = time
+    this.probes = trial === undefined ? null : new ClusterProbes(trial, time)
     const { network } = this
     this.clients = new ClientHosts({ time, network, seed: options.seed, bootstrap: () => this.bootstrap })
   }
@@ -193,6 +204,7 @@ export class SimulatedCluster implements AsyncDisposable {
       if (machine.life !== life) return
       this.#kill(machine)
       this.#failed.push(id)
+      this.onFailed?.(id)
     })
   }
 
@@ -225,6 +237,7 @@ export class SimulatedCluster implements AsyncDisposable {
         memoryBytesMax: () => MEMORY_BYTES,
         bootId: () => `boot ${boots} of ${host}`,
         features: featuresOf(version),
+        probes: this.probes?.of(id, () => machine.life === life),
         openStore: async () => store,
         openObjects: async () => objects,
       },

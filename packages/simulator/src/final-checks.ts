@@ -1,5 +1,4 @@
 /** After all brokers have stopped: compares the logs on the disks with what clients were told and what they have read. */
-import { checkBounded } from './checkers/bounded.ts'
 import { type CommittedLog, committedIn } from './checkers/committed-records.ts'
 import { checkCompacted, type Known } from './checkers/compacted.ts'
 import { checkConsumed, checkProduced, checkSeen, checkWritten } from './checkers/history.ts'
@@ -7,7 +6,6 @@ import { difference, partitionDirectoryNames, recordsIn, replicaLog } from './ch
 import type { SimulatedCluster } from './cluster.ts'
 import {
   BOUNDED,
-  BOUNDED_PLACE,
   BUSY_PLACE,
   CACHED_PLACE,
   COMPACTED,
@@ -27,9 +25,6 @@ const ON_ITS_WAY_MS_MAX = 1_000
 
 export interface Told {
   readonly workload: ProduceAndRead
-  /** For the bounded topic: the log start of each replica, by broker, and the offset up to which records were deleted. */
-  readonly startOffsets: ReadonlyMap<number, number>
-  readonly deletedTo: number
   /** Records of the topic with `write.caching` that were acknowledged up to this time may be lost. */
   readonly excusedMs: number
 }
@@ -42,8 +37,7 @@ export function finalChecks(cluster: SimulatedCluster, told: Told): string[] {
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, told),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, told), ...directories(cluster)] : []),
-    ...cluster.ids.flatMap((id) => compactedLog(cluster, id, told)),
-    ...cluster.ids.flatMap((id) => boundedLog(cluster, id, told)),
+    ...holders(cluster, COMPACTED_PLACE).flatMap((id) => compactedLog(cluster, id, told)),
   ]
 }
 
@@ -52,19 +46,19 @@ export function committedLog(cluster: SimulatedCluster, place: Place, id = holde
   return committedIn(replicaLog(cluster.disk(id), id, place).bytes, place)
 }
 
-/** The log on the first broker. */
+/** The log on the first broker that has the partition. */
 export function finalLog(cluster: SimulatedCluster, place: Place): FinalLog {
-  return logOn(cluster, cluster.ids[0]!, place).log
+  return logOn(cluster, holders(cluster, place)[0]!, place).log
 }
 
-function logOn(cluster: SimulatedCluster, id: number, place: Place): { log: FinalLog; wrong: string[] } {
+export function logOn(cluster: SimulatedCluster, id: number, place: Place): { log: FinalLog; wrong: string[] } {
   const isWhole = place.topic !== COMPACTED && place.topic !== BOUNDED
   const { records, wrong } = recordsIn(replicaLog(cluster.disk(id), id, place), { ...place, isWhole })
   return { log: { ...place, records }, wrong: wrong === null ? [] : [`damaged: ${nameOf(place)} on ${id}: ${wrong}`] }
 }
 
 /** The brokers that have the partition; all of them for a topic that the run has not. */
-function holders({ image, ids }: SimulatedCluster, { topic, partition }: Place): readonly number[] {
+export function holders({ image, ids }: SimulatedCluster, { topic, partition }: Place): readonly number[] {
   return image.topicsByName.get(topic)?.partitions[partition]?.replicas.toSorted() ?? ids
 }
 
@@ -80,7 +74,7 @@ function differences(cluster: SimulatedCluster, place: Place, { mayEndEarlier = 
 }
 
 function wholeLog(cluster: SimulatedCluster, place: Place, { sent, readings }: Known): string[] {
-  const { log, wrong } = logOn(cluster, cluster.ids[0]!, place)
+  const { log, wrong } = logOn(cluster, holders(cluster, place)[0]!, place)
   const check = place.topic === MIXED_PLACE.topic ? checkSeen : checkConsumed
   const read = readings.filter(isAt(place)).flatMap((reading) => check(log, reading, sent))
   return [...differences(cluster, place), ...wrong, ...checkProduced(log, sent), ...read]
@@ -110,12 +104,4 @@ function directories(cluster: SimulatedCluster): string[] {
 function compactedLog(cluster: SimulatedCluster, id: number, { workload }: Told): string[] {
   const { log, wrong } = logOn(cluster, id, COMPACTED_PLACE)
   return [...wrong, ...checkCompacted(log, workload).map((text) => `${text} on ${id}`)]
-}
-
-function boundedLog(cluster: SimulatedCluster, id: number, { workload, startOffsets, deletedTo }: Told): string[] {
-  const { log, wrong } = logOn(cluster, id, BOUNDED_PLACE)
-  // Retention may have deleted more between the end of the run and the stop of the broker.
-  const startOffset = Math.max(startOffsets.get(id) ?? 0, log.records[0]?.offset ?? 0)
-  const bounds = { startOffset, deletedTo }
-  return [...wrong, ...checkBounded(log, bounds, workload).map((text) => `${text} on ${id}`)]
 }

@@ -1,5 +1,4 @@
 /** Decides when a cluster is at rest: all brokers serve, every replica has all records, and readers have read them. */
-import { isReassigned } from '@ottla/broker/metadata/image/metadata-image.ts'
 import type { Partition } from '@ottla/broker/partition/partition.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
@@ -36,22 +35,16 @@ export class Rest {
 
   /** The partition on the broker that leads it by the image. */
   leading(place: Place): Partition | undefined {
-    const leader = this.leaderOf(place)
-    return this.#cluster.ids.includes(leader) ? this.replica(leader, place) : undefined
+    return this.replica(this.leaderOf(place), place)
   }
 
   /** Undefined if the broker does not serve or does not have the partition. */
   replica(id: number, place: Place): Partition | undefined {
+    if (id < 0) return undefined
     for (const partition of this.#cluster.serving(id)?.partitions() ?? []) {
       if (partition.index === place.partition && partition.topicName === place.topic) return partition
     }
     return undefined
-  }
-
-  /** The replicas of the partition, by the image. */
-  replicas(place: Place): { readonly ids: readonly number[]; readonly isMoving: boolean } {
-    const image = this.#imageOf(place)
-    return image === undefined ? { ids: [], isMoving: false } : { ids: image.replicas, isMoving: isReassigned(image) }
   }
 
   inSync(place: Place): readonly number[] {

@@ -10,6 +10,7 @@ import type { StoredManifest } from '@ottla/broker/log/remote/manifest-objects.t
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
 import { partitionDirectory, replicaLog } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
+import { holders } from './final-checks.ts'
 import { storedManifest } from './tiered-world.ts'
 import { nameOf, type Place } from './workloads/workload.ts'
 
@@ -21,7 +22,7 @@ export async function restoreRecords(cluster: SimulatedCluster, places: readonly
   const wrong: string[] = []
   for (const place of places) {
     const copied = await copiedBatches(cluster, place)
-    for (const id of cluster.ids) wrong.push(...(await restoreLog(cluster, { id, place, copied })))
+    for (const id of holders(cluster, place)) wrong.push(...(await restoreLog(cluster, { id, place, copied })))
   }
   return wrong
 }

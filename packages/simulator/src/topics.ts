@@ -59,7 +59,7 @@ export const PLACES: readonly Place[] = [
   PIPELINED_PLACE,
 ]
 
-export const RACKS = ['a', 'b', 'c'] as const
+export const RACKS = ['a', 'b', 'c', 'd'] as const
 
 export const RETENTION_CHECK_MS = 2_000
 
@@ -113,27 +113,24 @@ export function disklessSettings(mergeIntervalMs: number): { readonly [name: str
 }
 
 /**
- * The topics with these names, each with a replica on every broker. `caches`: whether there is a topic with `write.caching`. It stays
- * without a leader if all brokers lose their power and the last leader its disk. `areAlone`: whether partitions of transactions have one
+ * The topics with these names, each with a replica on the first three brokers. `areAlone`: whether partitions of transactions have one
  * replica each.
  */
 export function newTopics(
   configs: { readonly [name: string]: string },
   {
     names,
-    caches,
     areDiskless,
     areAlone,
     brokers,
   }: {
     names: ReadonlySet<string>
-    caches: boolean
     areDiskless: boolean
     areAlone: boolean
     brokers: readonly number[]
   },
 ): NewTopic[] {
-  const topics = topicsOfThree(configs, caches).filter(({ name }) => names.has(name))
+  const topics = topicsOfThree(configs).filter(({ name }) => names.has(name))
   return topics.map((topic) => ({
     ...topic,
     assignments: topic.assignments.map((replicas) => {
@@ -148,7 +145,7 @@ export function newTopics(
   }))
 }
 
-function topicsOfThree(configs: { readonly [name: string]: string }, caches: boolean) {
+function topicsOfThree(configs: { readonly [name: string]: string }) {
   const small = { ...configs, 'segment.ms': '4000', 'file.delete.delay.ms': '1000' }
   return [
     {
@@ -166,7 +163,7 @@ function topicsOfThree(configs: { readonly [name: string]: string }, caches: boo
         ...configs,
         'retention.ms': '-1',
         'min.insync.replicas': '2',
-        ...(caches ? { 'write.caching': 'true' } : {}),
+        'write.caching': 'true',
       },
     },
     {

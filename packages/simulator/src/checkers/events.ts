@@ -1,4 +1,4 @@
-/** The events that a seed run counts. In many seeds each of them must occur. */
+/** The events that a cluster run counts outside the brokers. The search reports those that never occur. */
 export const EVENTS = [
   'crash',
   'power loss',
@@ -41,8 +41,6 @@ export const EVENTS = [
   'old copy restored',
   'log directory away',
   'log directory back',
-  'broker failed',
-  'start failed',
   'leader elected',
   'controller elected',
   'coordinator moved',
@@ -94,27 +92,6 @@ export const EVENTS = [
 
 export type EventName = (typeof EVENTS)[number]
 
-/** The events that must occur in many runs with a single broker. */
-const EVENTS_ALONE: readonly EventName[] = [
-  'power loss at an operation',
-  'crash',
-  'stop',
-  'slow syncs',
-  'records deleted',
-  'topic made anew',
-  'transaction committed',
-]
-/** Events that no fault causes on purpose, or only with a single broker. They are reported, but may be missing. */
-const RARE_EVENTS: readonly EventName[] = ['broker failed', 'power loss at an operation']
-
-export function expectedEvents(brokers: 1 | 3): readonly EventName[] {
-  return brokers === 1 ? EVENTS_ALONE : EVENTS.filter((name) => !RARE_EVENTS.includes(name))
-}
-
-export class Events {
-  readonly counts = new Map<EventName, number>(EVENTS.map((name) => [name, 0]))
-
-  count(name: EventName, times = 1): void {
-    this.counts.set(name, this.counts.get(name)! + times)
-  }
+export interface Events {
+  count(name: EventName, times?: number): void
 }

@@ -27,7 +27,7 @@ interface Observed {
 
 export interface WatchOptions {
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   /** Topics where all records have acks=all. */
   readonly strictTopics: readonly string[]
 }
@@ -36,7 +36,7 @@ export class ClusterWatch {
   readonly anomalies: string[] = []
   readonly #cluster: SimulatedCluster
   readonly #events: Events
-  readonly #tell: (line: string) => void
+  readonly #log: (line: string) => void
   readonly #strictTopics: readonly string[]
   readonly #inSync: InSyncSets
   readonly #observed = new WeakMap<Partition, Observed>()
@@ -54,7 +54,7 @@ export class ClusterWatch {
   constructor(cluster: SimulatedCluster, options: WatchOptions) {
     this.#cluster = cluster
     this.#events = options.events
-    this.#tell = options.tell
+    this.#log = options.log
     this.#strictTopics = options.strictTopics
     this.#inSync = new InSyncSets(this.anomalies)
     this.#life = new Life(this.anomalies)
@@ -139,7 +139,7 @@ export class ClusterWatch {
     const { controllerId, controllerEpoch, topicsByName } = this.#image
     if (controllerEpoch !== before.controllerEpoch && controllerId >= 0) {
       this.#events.count('controller elected')
-      this.#tell(`broker ${controllerId} is controller`)
+      this.#log(`broker ${controllerId} is controller`)
     }
     for (const [name, { partitions }] of topicsByName) {
       for (const after of partitions) {
@@ -152,7 +152,7 @@ export class ClusterWatch {
 
   #changed(name: string, before: PartitionImage, after: PartitionImage): void {
     const elr = after.elr === undefined ? '' : `, elr ${after.elr}`
-    this.#tell(`${name}-${after.index}: leader ${after.leader} in epoch ${after.leaderEpoch}, isr ${after.isr}${elr}`)
+    this.#log(`${name}-${after.index}: leader ${after.leader} in epoch ${after.leaderEpoch}, isr ${after.isr}${elr}`)
     if (after.leader < 0) this.#events.count('partition without leader')
     else if (after.leaderEpoch !== before.leaderEpoch) this.#events.count('leader elected')
     if (name === GROUPS && after.leader !== before.leader && after.leader >= 0) this.#events.count('coordinator moved')
@@ -174,9 +174,7 @@ export class ClusterWatch {
     if (logEndOffset < before.logEndOffset) {
       this.#events.count('truncation')
       if (this.#leaderEnd(partition) > logEndOffset) this.#events.count('divergence')
-      this.#tell(
-        `${name} is cut from ${before.logEndOffset} to ${logEndOffset}, its high watermark is ${highWatermark}`,
-      )
+      this.#log(`${name} is cut from ${before.logEndOffset} to ${logEndOffset}, its high watermark is ${highWatermark}`)
     }
     const isSameTerm = isLeader && before.isLeader && leaderEpoch === before.leaderEpoch
     if (isSameTerm && highWatermark < before.highWatermark) {

@@ -12,16 +12,16 @@ export class ClientFaults {
   }
 
   get all(): readonly Fault[] {
-    return [[3, () => this.#pause()]]
+    return [['client-pause', () => this.#pause()]]
   }
 
   #pause(): void {
-    const { cluster, events, tell, later, pick } = this.#host
+    const { cluster, events, log, later, pick } = this.#host
     const { clients } = cluster
     const host = pick(clients.hosts)
     events.count('client pause')
     clients.pause(host)
     const endMs = later(() => clients.goOn(host), PAUSE_MS_MAX)
-    tell(`${host} stands still until ${endMs}`)
+    log(`${host} stands still until ${endMs}`)
   }
 }

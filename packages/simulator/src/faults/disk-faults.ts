@@ -18,33 +18,33 @@ export class DiskFaults {
 
   get all(): readonly Fault[] {
     return [
-      [2, (id) => this.#slowSyncs(id)],
-      [this.#host.hasExpiringRecords ? 0 : 1, (id) => this.#fill(id)],
-      [1, (id) => this.#failOnce(id)],
+      ['slow-fsync', (id) => this.#slowSyncs(id)],
+      ['full-disk', (id) => this.#fill(id)],
+      ['io-error', (id) => this.#failOnce(id)],
     ]
   }
 
   #slowSyncs(id: number): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     events.count('slow syncs')
     cluster.slowSyncs(id, SLOW_SYNC_MS_MAX)
     const endMs = later(() => cluster.slowSyncs(id))
-    tell(`syncs of broker ${id} are slow until ${endMs}`)
+    log(`syncs of broker ${id} are slow until ${endMs}`)
   }
 
   /** Another program fills the disk, and frees the space later. */
   #fill(id: number): void {
-    const { cluster, events, random, tell, later } = this.#host
+    const { cluster, events, random, log, later } = this.#host
     const free = cluster.fillDisk(id, random.below(ROOM_BYTES_MAX))
     if (free === null) return
     events.count('full disk')
     const endMs = later(free, FULL_MS_MAX)
-    tell(`the disk of broker ${id} is full until ${endMs}`)
+    log(`the disk of broker ${id} is full until ${endMs}`)
   }
 
   /** One log fails. It is offline until the broker opens it again. */
   #failOnce(id: number): void {
-    const { cluster, events, pick, tell, later } = this.#host
+    const { cluster, events, pick, log, later } = this.#host
     const disk = cluster.disk(id)
     // Of this topic only retention may take a log offline.
     const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
@@ -53,6 +53,6 @@ export class DiskFaults {
     events.count(operation === 'write' ? 'failed write' : 'failed sync')
     disk.failNext({ operation, path, code: 'EIO' })
     later(() => disk.forgetFaults())
-    tell(`the next ${operation} of "${path}" on broker ${id} fails`)
+    log(`the next ${operation} of "${path}" on broker ${id} fails`)
   }
 }

@@ -5,25 +5,20 @@ import type { SimulatedCluster } from '../cluster.ts'
 
 export interface FaultHost {
   readonly cluster: SimulatedCluster
+  /** Each fault has its own stream, so read this property when the fault begins. */
   readonly random: Random
   readonly events: Events
-  readonly tell: (line: string) => void
-  /** Whether a broker may come back with an empty disk. */
-  readonly losesDisks: boolean
-  /** Whether brokers come back with older data than they had. */
-  readonly hasOldData: boolean
-  /** Whether records expire while a disk is full (`workloads/expiring-records.ts`). Then no clock jumps, and no other disk is full. */
-  readonly hasExpiringRecords: boolean
-  /** Whether topics have their records in the object store. */
-  readonly usesObjects: boolean
-  /** Calls `act` after a random time, at the latest when all faults end. Returns that time in ms. */
+  readonly log: (line: string) => void
+  /** Starts the broker unless it runs, and retries if the start fails. */
+  readonly start: (id: number) => void
+  /** Calls `act` after a random time, at the latest when all faults end. Returns the time of the call in ms. */
   readonly later: (act: () => void, msMax?: number) => number
-  /** Like `later`, after a given time. */
+  /** Like `later`, after a given delay. */
   readonly after: (delayMs: number, act: () => void) => number
   /** Calls `act` when all faults end. */
   readonly atTheEnd: (act: () => void) => void
   readonly pick: <T>(items: readonly T[]) => T
 }
 
-/** A fault with its weight for the random choice. `begin` starts it at the broker, if that is possible now. */
-export type Fault = readonly [weight: number, begin: (id: number) => void]
+/** A kind of fault. `begin` starts it at the broker, if that is possible now. In a trial it is the feature `fault:NAME`. */
+export type Fault = readonly [name: string, begin: (id: number) => void]

@@ -38,10 +38,10 @@ export class JointFaults {
 
   get all(): readonly Fault[] {
     return [
-      [2, (id) => this.#powerOfAll(id)],
-      [2, () => this.#comesAndGoes()],
-      [2, (id) => this.#leadersDieInTurn(id)],
-      [2, (id) => this.#dieOneByOne(id)],
+      ['power-loss-of-all', (id) => this.#powerOfAll(id)],
+      ['flapping-follower', () => this.#comesAndGoes()],
+      ['leaders-die-in-turn', (id) => this.#leadersDieInTurn(id)],
+      ['brokers-die-one-by-one', (id) => this.#dieOneByOne(id)],
     ]
   }
 
@@ -52,8 +52,8 @@ export class JointFaults {
     for (const one of cluster.ids) if (cluster.isRunning(one)) this.#processes.end(one, { power: true })
     if (isDiskGone) this.#processes.replaceDisk(id)
     // The brokers start one after another, or all at once.
-    if (random.below(2) === 0) for (const one of cluster.ids) later(() => this.#processes.start(one))
-    else later(() => cluster.ids.forEach((one) => void this.#processes.start(one)))
+    if (random.below(2) === 0) for (const one of cluster.ids) later(() => this.#host.start(one))
+    else later(() => cluster.ids.forEach((one) => void this.#host.start(one)))
   }
 
   /**
@@ -73,7 +73,7 @@ export class JointFaults {
   #comesAndGoes(): void {
     const roles = this.#roles()
     if (roles === null) return
-    const { cluster, events, random, tell, after } = this.#host
+    const { cluster, events, random, log, after } = this.#host
     const { network } = cluster
     const [broker, leader, controller] = hostsOf(roles)
     const isRestarted = random.below(2) === 0
@@ -98,7 +98,7 @@ export class JointFaults {
     }
     after(atMs, () => network.heal(leader, controller))
     events.count('comes and goes')
-    tell(`${broker} comes and goes, and what ${leader} asks of ${controller} is late`)
+    log(`${broker} comes and goes, and what ${leader} asks of ${controller} is late`)
   }
 
   /**
@@ -106,7 +106,7 @@ export class JointFaults {
    * dies too. The remaining replica then leads with a longer log of an older epoch (KIP-279).
    */
   #leadersDieInTurn(first: number): void {
-    const { cluster, events, random, tell, after, later } = this.#host
+    const { cluster, events, random, log, after, later } = this.#host
     const { network } = cluster
     const others = cluster.ids.filter((id) => id !== first)
     const second = this.#host.pick(others)
@@ -114,10 +114,10 @@ export class JointFaults {
     const [leader, behind, ahead] = [first, second, last].map((id) => `broker-${id}`) as [string, string, string]
     const dies = (id: number): void => {
       if (cluster.isRunning(id)) this.#processes.end(id, { power: false })
-      later(() => this.#processes.start(id))
+      later(() => this.#host.start(id))
     }
     events.count('leaders die in turn')
-    tell(`${leader} dies while ${behind} is behind, which then dies before ${ahead} has fetched from it`)
+    log(`${leader} dies while ${behind} is behind, which then dies before ${ahead} has fetched from it`)
     network.cut(leader, behind)
     const deathMs = random.below(BEHIND_MS_MAX)
     after(deathMs, () => {
@@ -137,11 +137,11 @@ export class JointFaults {
    * (KIP-966).
    */
   #dieOneByOne(first: number): void {
-    const { cluster, events, random, tell, after } = this.#host
+    const { cluster, events, random, log, after } = this.#host
     const second = this.#host.pick(cluster.ids.filter((id) => id !== first))
     const third = cluster.ids.find((id) => id !== first && id !== second)!
     events.count('brokers die one by one')
-    tell(`brokers ${first}, ${second} and ${third} die one by one, and broker ${second} comes back first`)
+    log(`brokers ${first}, ${second} and ${third} die one by one, and broker ${second} comes back first`)
     let atMs = 0
     const next = (act: () => void): void => {
       atMs += MISSED_MS_MIN + random.below(MISSED_MS_MAX - MISSED_MS_MIN)
@@ -153,8 +153,8 @@ export class JointFaults {
     dies(first, false)
     next(() => dies(second, true))
     next(() => dies(third, false))
-    next(() => this.#processes.start(second))
-    next(() => [first, third].forEach((id) => void this.#processes.start(id)))
+    next(() => this.#host.start(second))
+    next(() => [first, third].forEach((id) => void this.#host.start(id)))
   }
 
   /** A different broker for each role; null if the controller leads everything. */

@@ -14,55 +14,55 @@ export class NetworkFaults {
 
   get all(): readonly Fault[] {
     return [
-      [3, (id) => this.#cut(broker(id), this.#otherBroker(id))],
-      [2, (id) => this.#cut(...this.#eitherWay(id))],
-      [1, (id) => this.#slow(broker(id), this.#otherBroker(id))],
-      [1, (id) => this.#slow(...this.#eitherWay(id))],
-      [2, (id) => this.#loseAnswers(id, this.#client())],
-      [1, (id) => this.#loseAnswers(id, this.#otherBroker(id))],
-      [1, (id) => this.#reset(id)],
+      ['broker-partition', (id) => this.#cut(broker(id), this.#otherBroker(id))],
+      ['client-partition', (id) => this.#cut(...this.#eitherWay(id))],
+      ['slow-broker-link', (id) => this.#slow(broker(id), this.#otherBroker(id))],
+      ['slow-client-link', (id) => this.#slow(...this.#eitherWay(id))],
+      ['lost-client-responses', (id) => this.#loseAnswers(id, this.#client())],
+      ['lost-broker-responses', (id) => this.#loseAnswers(id, this.#otherBroker(id))],
+      ['connection-reset', (id) => this.#reset(id)],
     ]
   }
 
   #cut(from: string, to: string): void {
-    const { cluster, events, random, tell, later } = this.#host
+    const { cluster, events, random, log, later } = this.#host
     const isOneWay = random.below(2) === 0
     events.count(isOneWay ? 'one-way cut' : 'cut')
     if (isOneWay) cluster.network.cutOneWay(from, to)
     else cluster.network.cut(from, to)
     const endMs = later(() => cluster.network.heal(from, to))
-    tell(`${from} ${isOneWay ? 'does not reach' : 'is cut off from'} ${to} until ${endMs}`)
+    log(`${from} ${isOneWay ? 'does not reach' : 'is cut off from'} ${to} until ${endMs}`)
   }
 
   #slow(from: string, to: string): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     events.count('slow way')
     cluster.network.slow(from, to, SLOW_MS_MAX)
     const endMs = later(() => cluster.network.heal(from, to))
-    tell(`bytes from ${from} to ${to} are late until ${endMs}`)
+    log(`bytes from ${from} to ${to} are late until ${endMs}`)
   }
 
   /**
    * Requests arrive and are carried out, but their answers are lost. The sender sees a reset and sends the request again.
    */
   #loseAnswers(id: number, asking: string): void {
-    const { cluster, events, random, tell, after } = this.#host
+    const { cluster, events, random, log, after } = this.#host
     events.count('lost answers')
     cluster.network.cutOneWay(broker(id), asking)
     const endMs = after(1 + random.below(ANSWERS_MS_MAX), () => {
       cluster.network.reset(broker(id), asking)
       cluster.network.heal(broker(id), asking)
     })
-    tell(`answers of ${broker(id)} to ${asking} are lost until ${endMs}, and then the connections`)
+    log(`answers of ${broker(id)} to ${asking} are lost until ${endMs}, and then the connections`)
   }
 
   /** All connections of the broker break at once, as if a firewall had been restarted. */
   #reset(id: number): void {
-    const { cluster, events, tell } = this.#host
+    const { cluster, events, log } = this.#host
     events.count('reset')
     const brokers = cluster.ids.filter((other) => other !== id).map(broker)
     for (const other of [...brokers, ...cluster.clients.hosts]) cluster.network.reset(broker(id), other)
-    tell(`the connections of ${broker(id)} break`)
+    log(`the connections of ${broker(id)} break`)
   }
 
   #otherBroker(id: number): string {

@@ -13,29 +13,29 @@ export class ObjectFaults {
 
   get all(): readonly Fault[] {
     return [
-      [2, () => this.#fail()],
-      [1, () => this.#down()],
+      ['failing-object-store', () => this.#fail()],
+      ['object-store-outage', () => this.#down()],
     ]
   }
 
   #fail(): void {
-    const { cluster, events, tell, later, pick } = this.#host
+    const { cluster, events, log, later, pick } = this.#host
     const oneFailsIn = pick(ONE_FAILS_IN)
     events.count('failing object store')
     cluster.objects.oneFailsIn = oneFailsIn
     const endMs = later(() => {
       cluster.objects.oneFailsIn = 0
     })
-    tell(`one of ${oneFailsIn} requests to the object store fails until ${endMs}`)
+    log(`one of ${oneFailsIn} requests to the object store fails until ${endMs}`)
   }
 
   #down(): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     events.count('object store down')
     cluster.objects.isDown = true
     const endMs = later(() => {
       cluster.objects.isDown = false
     }, DOWN_MS_MAX)
-    tell(`the object store is down until ${endMs}`)
+    log(`the object store is down until ${endMs}`)
   }
 }

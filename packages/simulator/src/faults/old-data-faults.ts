@@ -32,7 +32,7 @@ export class OldDataFaults {
   }
 
   get all(): readonly Fault[] {
-    return this.#host.hasOldData ? [[10, (id) => this.#begin(id)]] : []
+    return [['old-data', (id) => this.#begin(id)]]
   }
 
   #begin(id: number): void {
@@ -47,45 +47,45 @@ export class OldDataFaults {
 
   /** While the broker runs, or between two of its processes. */
   #copied(id: number): OldData {
-    const { cluster, events, random, tell } = this.#host
+    const { cluster, events, random, log } = this.#host
     const copy = (): void => {
       events.count('data copied')
       cluster.copyData(id)
-      tell(`the data of broker ${id} are copied`)
+      log(`the data of broker ${id} are copied`)
     }
     const isSnapshot = random.below(2) === 0
     if (isSnapshot) copy()
     this.#processes.stop(id, () => {
       if (!isSnapshot) copy()
-      this.#processes.start(id)
+      this.#host.start(id)
     })
     const putBack = (): void => {
       if (!cluster.hasOldCopy(id)) return
       events.count('old copy restored')
       cluster.replaceDisk(id, { isRestored: true })
-      tell(`broker ${id} gets a disk with the old copy`)
+      log(`broker ${id} gets a disk with the old copy`)
     }
     return { isLoss: true, putBack }
   }
 
   /** Until its disk is back, `log.dirs` names an empty directory in its place, or only the other directory. */
   #directoryAway(id: number): OldData | null {
-    const { cluster, events, random, tell } = this.#host
+    const { cluster, events, random, log } = this.#host
     if (cluster.secondDirectory(id) === 'there') {
       const isNamed = random.below(2) === 0
       if (!this.#processes.isSpare(id)) return null
       this.#processes.end(id, { power: false })
       cluster.takeDirectory(id, { isNamed })
       events.count('log directory away')
-      tell(`a log directory of broker ${id} is away${isNamed ? ', and an empty one is in its place' : ''}`)
-      this.#processes.start(id)
+      log(`a log directory of broker ${id} is away${isNamed ? ', and an empty one is in its place' : ''}`)
+      this.#host.start(id)
     }
     const isThere = (): boolean => ['none', 'there'].includes(cluster.secondDirectory(id))
     const putBack = (): void => {
       if (isThere()) return
       events.count('log directory back')
       cluster.returnDirectory(id)
-      tell(`the log directory of broker ${id} is back as it was`)
+      log(`the log directory of broker ${id} is back as it was`)
     }
     return {
       // What the broker has written to the empty directory is hidden then.
@@ -103,10 +103,10 @@ export class OldDataFaults {
     for (const one of cluster.ids) {
       if (!cluster.isRunning(one)) continue
       this.#processes.end(one, { power: random.below(2) === 0 })
-      if (one !== id) after(random.below(ALONE_MS_MAX), () => this.#processes.start(one))
+      if (one !== id) after(random.below(ALONE_MS_MAX), () => this.#host.start(one))
     }
     old.putBack()
-    this.#processes.start(id)
+    this.#host.start(id)
   }
 
   /** Another broker is away, and the third one stops as soon as this one is back. */
@@ -115,7 +115,7 @@ export class OldDataFaults {
     const away = pick(cluster.ids.filter((other) => other !== id))
     const last = cluster.ids.find((other) => other !== id && other !== away)!
     const stops = (other: number): void => {
-      this.#processes.stop(other, () => after(random.below(ALONE_MS_MAX), () => this.#processes.start(other)))
+      this.#processes.stop(other, () => after(random.below(ALONE_MS_MAX), () => this.#host.start(other)))
     }
     stops(away)
     const backMs = random.below(STEP_MS_MAX)
@@ -123,7 +123,7 @@ export class OldDataFaults {
       if (old.isLoss && !this.#processes.isSpare(id)) return
       if (cluster.isRunning(id)) this.#processes.end(id, { power: false })
       old.putBack()
-      this.#processes.start(id)
+      this.#host.start(id)
     })
     // Until then it catches up slowly.
     cluster.slowSyncs(id, SLOW_SYNC_MS)

@@ -31,33 +31,33 @@ export class Outages {
 
   get all(): readonly Fault[] {
     return [
-      [2, (id) => this.#changeSyncs(id)],
-      [6, (id) => this.#losePowerAtOperation(id)],
-      [2, (id) => this.#kill(id)],
-      [1, (id) => this.#processes.stop(id, () => this.#startSoon(id))],
+      ['slow-fsync', (id) => this.#changeSyncs(id)],
+      ['power-loss', (id) => this.#losePowerAtOperation(id)],
+      ['kill', (id) => this.#kill(id)],
+      ['shutdown', (id) => this.#processes.stop(id, () => this.#startSoon(id))],
     ]
   }
 
   #losePowerAtOperation(id: number): void {
-    const { cluster, events, random, tell, pick } = this.#host
+    const { cluster, events, random, log, pick } = this.#host
     if (this.#isPowerFailing || this.#isOver) return
     this.#isPowerFailing = true
     const operation = 1 + random.below(pick(OPERATIONS_MAX))
     cluster.losePowerAt(id, operation, () => {
       this.#isPowerFailing = false
       events.count('power loss at an operation')
-      tell(`broker ${id} has lost its power at operation ${operation} of its disk`)
+      log(`broker ${id} has lost its power at operation ${operation} of its disk`)
       this.#startSoon(id)
     })
   }
 
   /** With slow syncs more is on its way to the disk when the broker ends. */
   #changeSyncs(id: number): void {
-    const { cluster, events, random, tell } = this.#host
+    const { cluster, events, random, log } = this.#host
     const msMax = random.below(SYNC_MS_MAX)
     events.count('slow syncs')
     cluster.slowSyncs(id, msMax)
-    tell(`syncs of broker ${id} take up to ${msMax} ms`)
+    log(`syncs of broker ${id} take up to ${msMax} ms`)
   }
 
   #kill(id: number): void {
@@ -70,7 +70,7 @@ export class Outages {
   #startSoon(id: number): void {
     const { random, after } = this.#host
     after(random.below(ABSENCE_MS_MAX), () => {
-      this.#processes.start(id)
+      this.#host.start(id)
       if (random.below(2) === 0) this.#losePowerAtOperation(id)
     })
   }

@@ -5,51 +5,28 @@
 import { checkpointedDirectories, type LogFile, logFilesOf, logPaths } from '../checkers/replica-logs.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
-const RESTART_PAUSE_MS = 500
 /** Duration of each sync, and the time for which syncs are slow before the power fails. */
 const SLOW_SYNC_MS = 200
 
 export class ProcessFaults {
   readonly #host: FaultHost
+  readonly #losesDisks: boolean
 
-  constructor(host: FaultHost) {
+  constructor(host: FaultHost, { losesDisks }: { losesDisks: boolean }) {
     this.#host = host
+    this.#losesDisks = losesDisks
   }
 
   get all(): readonly Fault[] {
     return [
-      [4, (id) => this.#losePower(id)],
-      [2, (id) => this.#crash(id, { power: false })],
-      [2, (id) => this.stop(id, () => this.#host.later(() => this.start(id)))],
-      [2, (id) => this.#pause(id, { losesLease: false })],
-      [1, (id) => this.#pause(id, { losesLease: true })],
-      [1, (id) => this.#loseDisk(id)],
-      [3, (id) => this.#takeMemory(id)],
+      ['power-loss', (id) => this.#losePower(id)],
+      ['kill', (id) => this.#crash(id, { power: false })],
+      ['shutdown', (id) => this.stop(id, () => this.#host.later(() => this.#host.start(id)))],
+      ['pause', (id) => this.#pause(id, { losesLease: false })],
+      ['pause-without-lease', (id) => this.#pause(id, { losesLease: true })],
+      ...(this.#losesDisks ? [['lost-disk', (id: number) => this.#loseDisk(id)] as const] : []),
+      ['memory-pressure', (id) => this.#takeMemory(id)],
     ]
-  }
-
-  start(id: number): void {
-    const { cluster, events, tell, after } = this.#host
-    if (cluster.isRunning(id)) return
-    tell(`broker ${id} is started`)
-    cluster.launchBroker(id).then(
-      () => tell(`broker ${id} serves`),
-      (error: Error) => {
-        events.count('start failed')
-        tell(`broker ${id} does not start: ${error.message}`)
-        after(RESTART_PAUSE_MS, () => this.start(id))
-      },
-    )
-  }
-
-  /** Restarts brokers that have stopped because of an error, as a supervisor would. */
-  restartFailed(): void {
-    const { cluster, events, tell, after } = this.#host
-    for (const id of cluster.takeFailed()) {
-      events.count('broker failed')
-      tell(`broker ${id} has failed and is gone`)
-      after(RESTART_PAUSE_MS, () => this.start(id))
-    }
   }
 
   /**
@@ -58,8 +35,8 @@ export class ProcessFaults {
    * has registered without its data.
    */
   isSpare(id: number): boolean {
-    const { cluster, losesDisks } = this.#host
-    if (!losesDisks) return false
+    const { cluster } = this.#host
+    if (!this.#losesDisks) return false
     const rest = cluster.ids.filter((other) => other !== id)
     if (rest.some((other) => !cluster.isWhole(other))) return false
     const others = rest.filter((other) => cluster.serving(other) !== null)
@@ -69,7 +46,7 @@ export class ProcessFaults {
 
   /** Kills the process. With `power` the machine loses its power. */
   end(id: number, { power }: { power: boolean }): void {
-    const { cluster, events, tell } = this.#host
+    const { cluster, events, log } = this.#host
     const before = logFilesOf(cluster.disk(id))
     cluster.crashBroker(id, { power })
     events.count(power ? 'power loss' : 'crash')
@@ -77,14 +54,14 @@ export class ProcessFaults {
     if (lost) events.count('lost bytes')
     if (torn) events.count('torn bytes')
     const what = [lost ? ', and bytes of its logs' : '', torn ? ', and has torn ones' : ''].join('')
-    tell(`broker ${id} ${power ? 'loses its power' : 'is killed'}${what}`)
+    log(`broker ${id} ${power ? 'loses its power' : 'is killed'}${what}`)
   }
 
   /** Replaces the disk of a broker that is not running. */
   replaceDisk(id: number): void {
     this.#host.events.count('new disk')
     this.#host.cluster.replaceDisk(id)
-    this.#host.tell(`broker ${id} gets an empty disk`)
+    this.#host.log(`broker ${id} gets an empty disk`)
   }
 
   /** Stops the broker in an orderly way and starts it at once, sometimes with an empty disk. */
@@ -92,7 +69,7 @@ export class ProcessFaults {
     const { random } = this.#host
     this.stop(id, () => {
       if (random.below(2) === 0 && this.isSpare(id)) this.replaceDisk(id)
-      this.start(id)
+      this.#host.start(id)
     })
   }
 
@@ -110,40 +87,40 @@ export class ProcessFaults {
   #crash(id: number, { power }: { power: boolean }): void {
     if (!this.#host.cluster.isRunning(id)) return
     this.end(id, { power })
-    this.#host.later(() => this.start(id))
+    this.#host.later(() => this.#host.start(id))
   }
 
   /** Stops the broker in an orderly way. `stopped` is not called if it is killed meanwhile. */
   stop(id: number, stopped: () => void): void {
-    const { cluster, events, tell } = this.#host
+    const { cluster, events, log } = this.#host
     if (cluster.serving(id) === null) return
     events.count('stop')
-    tell(`broker ${id} is asked to stop`)
+    log(`broker ${id} is asked to stop`)
     void cluster.endBroker(id).then(() => {
       if (cluster.isRunning(id)) return
-      tell(`broker ${id} has stopped`)
+      log(`broker ${id} has stopped`)
       stopped()
     })
   }
 
   /** Suspends the process. If it has lost its lease, another broker leads meanwhile, even if the process continues soon. */
   #pause(id: number, { losesLease }: { losesLease: boolean }): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     if (cluster.serving(id) === null) return
     events.count('pause')
     cluster.pauseBroker(id)
     const isWithout = losesLease && cluster.loseLease(id)
     if (isWithout) events.count('pause without lease')
     const endMs = later(() => cluster.continueBroker(id))
-    tell(`broker ${id} stands still until ${endMs}${isWithout ? ', and has lost its lease' : ''}`)
+    log(`broker ${id} stands still until ${endMs}${isWithout ? ', and has lost its lease' : ''}`)
   }
 
   #takeMemory(id: number): void {
-    const { cluster, events, tell } = this.#host
+    const { cluster, events, log } = this.#host
     if (cluster.serving(id) === null) return
     events.count('memory given back')
     cluster.takeMemory(id)
-    tell(`broker ${id} has its newest records in its files alone`)
+    log(`broker ${id} has its newest records in its files alone`)
   }
 
   #loseDisk(id: number): void {
@@ -151,19 +128,19 @@ export class ProcessFaults {
     this.end(id, { power: false })
     if (this.#host.random.below(2) === 0) this.replaceDisk(id)
     else this.#removeLog(id)
-    this.#host.later(() => this.start(id))
+    this.#host.later(() => this.#host.start(id))
   }
 
   /** Removes one partition of a broker that is not running: its directory, or only the files with its records. */
   #removeLog(id: number): void {
-    const { cluster, events, random, pick, tell } = this.#host
+    const { cluster, events, random, pick, log } = this.#host
     const directories = checkpointedDirectories(cluster.disk(id))
     if (directories.length === 0) return
     const directory = pick(directories)
     const paths = random.below(2) === 0 ? [directory] : logPaths(cluster.disk(id), directory)
     cluster.loseFiles(id, paths)
     events.count('log removed')
-    tell(`broker ${id} has lost ${paths.join(' and ')}`)
+    log(`broker ${id} has lost ${paths.join(' and ')}`)
   }
 }
 

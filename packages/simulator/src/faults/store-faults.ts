@@ -20,44 +20,44 @@ export class StoreFaults {
 
   get all(): readonly Fault[] {
     return [
-      [1, (id) => this.#cut(id)],
-      [1, (id) => this.loseLease(id)],
-      [1, () => this.#down()],
-      [1, () => this.#slow()],
-      [this.#host.hasExpiringRecords ? 0 : 1, (id) => this.#jumpClock(id)],
-      [1, () => this.#jumpClientClock()],
+      ['store-partition', (id) => this.#cut(id)],
+      ['lost-lease', (id) => this.loseLease(id)],
+      ['store-outage', () => this.#down()],
+      ['slow-store', () => this.#slow()],
+      ['broker-clock', (id) => this.#jumpClock(id)],
+      ['client-clock', () => this.#jumpClientClock()],
     ]
   }
 
   loseLease(id: number): void {
     if (!this.#host.cluster.loseLease(id)) return
     this.#host.events.count('lease lost')
-    this.#host.tell(`broker ${id} loses its lease`)
+    this.#host.log(`broker ${id} loses its lease`)
   }
 
   #cut(id: number): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     if (cluster.serving(id) === null) return
     events.count('store cut')
     cluster.cutFromStore(id)
     const endMs = later(() => cluster.healToStore(id))
-    tell(`broker ${id} does not reach the store until ${endMs}`)
+    log(`broker ${id} does not reach the store until ${endMs}`)
   }
 
   #down(): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     events.count('store down')
     cluster.storeIsDown(true)
     const endMs = later(() => cluster.storeIsDown(false), DOWN_MS_MAX)
-    tell(`the store is down until ${endMs}`)
+    log(`the store is down until ${endMs}`)
   }
 
   #slow(): void {
-    const { cluster, events, tell, later } = this.#host
+    const { cluster, events, log, later } = this.#host
     events.count('slow store')
     cluster.slowStore(SLOW_STORE_MS_MAX)
     const endMs = later(() => cluster.slowStore(0))
-    tell(`the store is slow until ${endMs}`)
+    log(`the store is slow until ${endMs}`)
   }
 
   #jumpClock(id: number): void {
@@ -79,7 +79,7 @@ export class StoreFaults {
 
   #jumped(name: string, byMs: number): void {
     this.#host.events.count(byMs < 0 ? 'clock back' : 'clock ahead')
-    this.#host.tell(`the clock of ${name} jumps by ${byMs} ms`)
+    this.#host.log(`the clock of ${name} jumps by ${byMs} ms`)
   }
 
   /** Small errors are as frequent as large ones. */

@@ -16,8 +16,8 @@ export interface PlantedBug {
   /** What the broker does wrong, in a sentence. */
   readonly what: string
   readonly edits: readonly Edit[]
-  /** The runs that can find it: those of tiered-run.ts. Default: those of seed-run.ts. */
-  readonly runs?: 'tiered'
+  /** The scenario of its area. */
+  readonly focus: string
 }
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
@@ -48,6 +48,7 @@ const CUT_WITHOUT_OWN_EPOCHS: Edit = {
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncation-to-high-watermark',
+    focus: 'replication',
     what: 'KIP-101: a new follower cuts its log at its own high watermark, which lags, and compares no leader epochs',
     edits: [
       {
@@ -75,11 +76,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'truncation-by-last-epoch-alone',
+    focus: 'replication',
     what: 'KIP-279: leader and follower compare where the follower’s last epoch ends, not which epoch both of them have',
     edits: [DIVERGENCE_BY_OFFSET_ALONE, CUT_WITHOUT_OWN_EPOCHS],
   },
   {
     name: 'epoch-unknown-to-the-leader',
+    focus: 'replication',
     what: 'KIP-279: a follower whose last epoch its leader does not have keeps what it wrote in it',
     edits: [
       {
@@ -91,6 +94,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stale-replica-joins',
+    focus: 'replication',
     what: 'KIP-903: the controller takes a replica into the in-sync set that has been started anew since it was in sync',
     edits: [
       {
@@ -102,11 +106,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'high-watermark-below-min-isr',
+    focus: 'replication',
     what: 'KIP-966: what the last replica in sync has alone counts as committed',
     edits: [{ file: REPLICAS, from: 'if (this.isUnderMinIsr(minInSyncReplicas)) return -1', to: '' }],
   },
   {
     name: 'last-replica-without-its-data',
+    focus: 'replication',
     what: 'KIP-966: the last replica in sync comes back with an empty disk and is elected all the same',
     edits: [
       {
@@ -118,6 +124,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'acknowledged-before-sync',
+    focus: 'replication',
     what: 'The leader counts what it has written as safe before it is synced',
     edits: [
       {
@@ -134,6 +141,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'follower-claims-before-sync',
+    focus: 'replication',
     what: 'A follower tells its leader that it has what it has not synced',
     edits: [
       {
@@ -150,6 +158,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'high-watermark-ahead',
+    focus: 'replication',
     what: 'A new leader takes the silence of a follower that has not fetched from it yet for having everything',
     edits: [
       {
@@ -161,6 +170,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'smaller-set-counts-at-once',
+    focus: 'replication',
     what: 'A leader that has proposed to drop followers does not wait for the controller: it commits without them',
     edits: [
       {
@@ -172,6 +182,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'joins-before-it-has-caught-up',
+    focus: 'replication',
     what: 'A follower enters the in-sync set with less than what is committed',
     edits: [
       {
@@ -183,6 +194,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'deposed-leader-acknowledges',
+    focus: 'replication',
     what: 'A deposed leader acknowledges what it alone has had',
     edits: [
       {
@@ -194,6 +206,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stale-partition-epoch',
+    focus: 'replication',
     what: 'The controller takes a change of an in-sync set that was proposed on an older state of it',
     edits: [
       {
@@ -205,6 +218,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'fetch-skips-in-mid-batch',
+    focus: 'replication',
     what: 'A fetch from the middle of a batch begins with the batch behind it',
     edits: [
       {
@@ -217,6 +231,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'sequences-lost-at-fail-over',
+    focus: 'replication',
     what: 'Followers take no note of idempotent producers: a new leader writes their retries once more',
     edits: [
       {
@@ -233,6 +248,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'retry-answered-with-another-offset',
+    focus: 'replication',
     what: 'A producer’s retry is answered with the end of the log instead of where the first copy is',
     edits: [
       { file: LEADER_ROLE, from: 'baseOffset: batch.baseOffset,', to: 'baseOffset: this.#log.logEndOffset - 1,' },
@@ -240,6 +256,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'retry-acknowledged-at-once',
+    focus: 'replication',
     what: 'A producer’s retry is acknowledged before the first copy is committed',
     edits: [
       {
@@ -251,6 +268,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'same-epoch-after-return',
+    focus: 'replication',
     what: 'A leader that comes back and has lost what it had not synced goes on in the epoch in which it wrote it',
     edits: [
       {
@@ -262,6 +280,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'committed-offset-lost-at-fail-over',
+    focus: 'groups',
     what: 'A new coordinator reads its log up to the high watermark that it knows, which lags, not to the end',
     edits: [
       {
@@ -273,6 +292,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'offset-commit-answered-early',
+    focus: 'groups',
     what: 'A commit of offsets is answered before its record is committed',
     edits: [
       {
@@ -289,6 +309,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'consumers-read-uncommitted',
+    focus: 'replication',
     what: 'Consumers get records above the high watermark',
     edits: [
       {
@@ -300,6 +321,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'no-follower-joins-under-load',
+    focus: 'replication',
     what: 'The high watermark waits for no follower that catches up: under a steady load it never has all that is committed',
     edits: [
       { file: REPLICAS, from: 'if (syncedOffset < end && this.isJoining(id, rules)) end = syncedOffset', to: '' },
@@ -307,11 +329,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'compacted-records-stay-in-memory',
+    focus: 'retention',
     what: 'What compaction has removed is served from memory still: a reader gets a key there, and misses its deletion',
     edits: [{ file: LOG_CHANGES, from: 'tail.compactedBelow(endOffset)', to: '' }],
   },
   {
     name: 'caches-outlive-power',
+    focus: 'replication',
     what: 'KIP-966: with write.caching a replica that has lost its power may lead without what it had acknowledged',
     edits: [
       {
@@ -323,6 +347,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'late-heartbeat-gives-up',
+    focus: 'groups',
     what: 'KIP-848: a late copy of a heartbeat names less than its member has by now, and takes the rest from it',
     edits: [
       {
@@ -339,6 +364,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'late-commit',
+    focus: 'groups',
     what: 'A late copy of a commit moves the offset of its group back',
     edits: [
       {
@@ -350,6 +376,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'task-counts-as-given-up-at-once',
+    focus: 'groups',
     what: 'KIP-1071: a task goes to another member of a streams group before the first one has said that it gave the task up',
     edits: [
       {
@@ -361,6 +388,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'late-end-of-transaction',
+    focus: 'transactions',
     what: 'KAFKA-17754: a late copy of EndTxn ends the transaction after the one that it was sent for',
     edits: [
       {
@@ -372,6 +400,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'late-batch-begins-transaction',
+    focus: 'transactions',
     what: 'KIP-890: a batch whose transaction was aborted while its leader asked the coordinator opens it again, for ever',
     edits: [
       {
@@ -383,6 +412,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'markers-lost-at-fail-over',
+    focus: 'transactions',
     what: 'A new coordinator does not have the partitions marked whose transaction the one before had ended',
     edits: [
       {
@@ -394,6 +424,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'next-transaction-waits-for-ever',
+    focus: 'transactions',
     what: 'A transaction that has begun behind another one stays open while a partition of that one is away',
     edits: [
       {
@@ -405,6 +436,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'marker-counts-before-its-sync',
+    focus: 'transactions',
     what: 'Markers of transactions are never synced for themselves',
     edits: [
       {
@@ -416,6 +448,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stable-offset-ahead',
+    focus: 'transactions',
     what: 'Readers of committed records get those of open transactions',
     edits: [
       {
@@ -427,6 +460,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'first-batch-fails-in-silence',
+    focus: 'transactions',
     what: 'The first batch of a transaction is acknowledged although it was not committed',
     edits: [
       {
@@ -438,6 +472,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'absent-replica-misses-deletions',
+    focus: 'retention',
     what: 'Deletions and ends of transactions are compacted away while a replica is away, which never hears of them',
     edits: [
       {
@@ -454,6 +489,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'copied-log-keeps-later-epochs',
+    focus: 'replication',
     what: 'A log that was copied from another cluster has later leader epochs than its partition gets: replicas stay different',
     edits: [
       {
@@ -466,6 +502,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'old-copy-keeps-its-places',
+    focus: 'replication',
     what: 'A broker that was restored from a copy counts as in sync with everything that it had before',
     edits: [
       {
@@ -477,6 +514,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'index-keeps-cut-batch',
+    focus: 'replication',
     what: 'When a log is cut, its index keeps the offset and position of a batch that is gone',
     edits: [
       {
@@ -488,6 +526,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'leader-epoch-goes-back',
+    focus: 'replication',
     what: 'A partition that was without a leader begins again with leader epoch 0',
     edits: [
       {
@@ -499,6 +538,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'member-stays-pending',
+    focus: 'groups',
     what: 'A member that has joined its classic group also counts as one that has only got its id',
     edits: [
       {
@@ -510,6 +550,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'segment-counted-twice',
+    focus: 'retention',
     what: 'The size of a log has each sealed segment twice, so retention by size deletes too early',
     edits: [
       {
@@ -521,6 +562,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removed-replica-stays-in-sync',
+    focus: 'replication',
     what: 'A replica that a reassignment has removed stays in the in-sync set',
     edits: [
       {
@@ -532,6 +574,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'retention-needs-room',
+    focus: 'retention',
     what: 'Retention deletes nothing while the disk has no room for new files',
     edits: [
       {
@@ -543,6 +586,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'new-replicas-count-at-once',
+    focus: 'replication',
     what: 'A topic that gets more replicas takes no records before they have copied everything',
     edits: [
       {
@@ -554,6 +598,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'absent-replica-has-deleted-records',
+    focus: 'retention',
     what: 'DeleteRecords is confirmed while a replica that can lead when it is back still has the records',
     edits: [
       {
@@ -566,6 +611,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'first-live-replica-leads',
+    focus: 'replication',
     what: 'KIP-966: an unclean election takes the first live replica, whatever it has',
     edits: [
       {
@@ -577,6 +623,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'checkpoints-block-the-event-loop',
+    focus: 'replication',
     what: 'All clients of a broker wait while it writes a checkpoint to a slow disk',
     edits: [
       {
@@ -588,6 +635,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stopped-reader-keeps-newest-records',
+    focus: 'retention',
     what: 'A reader that stops in the middle of a reply keeps everything in memory that is produced from then on',
     edits: [
       {
@@ -599,11 +647,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'commit-without-answer-copied-again',
+    focus: 'transactions',
     what: 'A consumer takes a transaction whose commit had no answer for one that failed, and delivers its records again',
     edits: [{ file: 'client/src/producer/transactions.ts', from: '      transaction.doubted()\n', to: '' }],
   },
   {
     name: 'locks-end-early',
+    focus: 'share-groups',
     what: 'When a lock of a share group ends, others end with it: two consumers work on a record',
     edits: [
       {
@@ -615,6 +665,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'finished-before-it-is-stored',
+    focus: 'share-groups',
     what: 'The consumer of a share group is told that a record is finished before that is stored, and the next leader delivers it again',
     edits: [
       {
@@ -626,6 +677,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'later-object-answered-first',
+    focus: 'diskless',
     what: 'The batches of a diskless partition are appended in the order in which their objects are stored',
     edits: [
       {
@@ -638,6 +690,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reference-appended-unchecked',
+    focus: 'diskless',
     what: 'A batch that was sent again during the upload of its first copy is appended twice to a diskless partition',
     edits: [
       {
@@ -649,6 +702,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects-settled-too-late',
+    focus: 'diskless',
     what: 'Before shared objects are deleted, leaders are asked first, and only then it is noted which objects count',
     edits: [
       {
@@ -660,6 +714,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'objects-of-one-partition-left',
+    focus: 'diskless',
     what: 'Shared objects are deleted while the log of one partition still refers to them',
     edits: [
       { file: OBJECT_SWEEP, from: 'if (waiting.size > 0) return false', to: 'if (waiting.size > 1) return false' },
@@ -667,6 +722,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'merge-leaves-out-a-batch',
+    focus: 'diskless',
     what: 'The copy of a diskless segment begins behind its first batch',
     edits: [
       {
@@ -678,8 +734,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'deleted-before-it-is-copied',
+    focus: 'tiered',
     what: 'A replica deletes what local.retention.bytes does not keep, and does not ask whether the object store has it',
-    runs: 'tiered',
     edits: [
       {
         file: 'broker/src/partition/upkeep/log-retention.ts',
@@ -690,14 +746,14 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'manifest-written-without-condition',
+    focus: 'tiered',
     what: 'A leader that was replaced, or a late copy of its request, replaces the manifest of the next one',
-    runs: 'tiered',
     edits: [{ file: REMOTE_LOG, from: '{ ifMatch: view.version }', to: '{ onlyIfAbsent: false }' }],
   },
   {
     name: 'earlier-copies-are-leftovers',
+    focus: 'tiered',
     what: 'A new leader deletes the objects that earlier ones have made, although the manifest names them',
-    runs: 'tiered',
     edits: [
       {
         file: 'broker/src/partition/remote/remote-writer.ts',

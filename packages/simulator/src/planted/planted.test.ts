@@ -9,7 +9,7 @@ import { PLANTED_BUGS } from './bugs.ts'
 import { edited } from './plant.ts'
 
 const PACKAGES = fileURLToPath(new URL('../../../', import.meta.url))
-const SCRIPT = fileURLToPath(new URL('../../../../scripts/planted-bugs.ts', import.meta.url))
+const SCRIPT = fileURLToPath(new URL('../main.ts', import.meta.url))
 
 test('every planted bug fits the code as it is, and what comes of it is a program', () => {
   for (const bug of PLANTED_BUGS) {
@@ -24,7 +24,7 @@ test('every planted bug fits the code as it is, and what comes of it is a progra
 })
 
 test('a bug that does not fit any more is told, not passed over', () => {
-  const bug = { name: 'gone', what: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
+  const bug = { name: 'gone', what: '', focus: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
   assert.equal(edited(bug, { file: 'a.ts', source: 'one two' }), 'one three')
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'one' }), /Cannot plant "gone": a.ts has 0 places/)
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'two two' }), /has 2 places/)
@@ -35,7 +35,7 @@ test('a bug that is planted is found', async () => {
     ['fetch-skips-in-mid-batch', /skip/],
     ['acknowledged-before-sync', /not in sync/],
   ] as const) {
-    const args = [SCRIPT, '--bug', bug, '--seeds-max', '5']
+    const args = [SCRIPT, '--plant', bug, '--from', '1', '--seeds', '20']
     assert.match((await promisify(execFile)(process.execPath, args)).stdout, told)
   }
 })

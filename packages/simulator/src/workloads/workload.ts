@@ -7,6 +7,8 @@ export interface Workload extends AsyncDisposable {
   calmDown(): void
   /** What is not yet as it should be in the end; null at rest. Time goes on between two calls. */
   unrest(): string | null
+  /** Called every few simulated milliseconds. */
+  look?(): void
   /** Called when all clients and brokers have stopped. Answers what was not kept, in words. */
   check(logs: FinalLogs): string[]
 }

@@ -1,6 +1,6 @@
 /** For the log's crash suite: counts of the events of each kind, to notice events that never occur. */
 
-const EVENTS = [
+export const EVENTS = [
   'appended, acks=all',
   'appended, acks=1 or 0',
   'appended by an idempotent producer',

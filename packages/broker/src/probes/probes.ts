@@ -1,0 +1,39 @@
+/**
+ * The port through which the simulator observes and steers the inside of a broker. A production broker has no such port, so a call site
+ * (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
+ *
+ * Each area has a table of its probes in this folder. docs/fault-tests.md explains how the search uses them.
+ */
+import type { CORE_PROBES } from './core-probes.ts'
+import type { REMOTE_PROBES } from './remote-probes.ts'
+import type { SHARE_PROBES } from './share-probes.ts'
+
+export interface ProbeTable {
+  /** Internal events. The search counts them, and starts faults within milliseconds after them. */
+  readonly states: readonly string[]
+  /** Rare branches that are always safe to take: they may cost time, but never data. */
+  readonly branches: readonly string[]
+  /** Constants, each with the values that a run may use in place of the production value. */
+  readonly knobs: { readonly [name: string]: readonly number[] }
+}
+
+type Tables = typeof CORE_PROBES | typeof REMOTE_PROBES | typeof SHARE_PROBES
+type KeysOf<Table> = Table extends unknown ? keyof Table : never
+
+export type StateName = Tables['states'][number]
+export type BranchName = Tables['branches'][number]
+export type KnobName = KeysOf<Tables['knobs']>
+
+export interface Probes {
+  /** Reports that the broker has reached a state. Has no effect before the caller's turn ends. */
+  reach(state: StateName): void
+  /** Whether to take the rare branch this time (FoundationDB's BUGGIFY). */
+  buggify(branch: BranchName): boolean
+  /** The value of a constant in this run; undefined for the production value. */
+  knob(name: KnobName): number | undefined
+}
+
+/** For the options of a part that has probes. */
+export interface WithProbes {
+  readonly probes?: Probes | undefined
+}

@@ -1,0 +1,84 @@
+/**
+ * The simulator's side of the brokers' probes (packages/broker/src/probes/). It counts states and pairs of states, and decides which
+ * rare branches and constants a run uses.
+ */
+import type { Random } from '@ottla/base/random.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import { CORE_PROBES } from '@ottla/broker/probes/core-probes.ts'
+import type { BranchName, KnobName, Probes, ProbeTable, StateName } from '@ottla/broker/probes/probes.ts'
+import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
+import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
+import { pairOf } from './search/coverage.ts'
+import type { Trial } from './search/trial.ts'
+
+export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, SHARE_PROBES]
+
+/** Two states form a pair if one broker reaches both within this time. */
+const PAIR_MS = 250
+/** The share of runs in which a branch is enabled. */
+const BRANCH_ONE_IN = 3
+/** How often an enabled branch is taken. */
+const TAKEN_ONE_IN = [2, 8, 32] as const
+
+export class ClusterProbes {
+  /** Rare branches are taken only while there are faults, so that the cluster can come to rest. */
+  isBuggifying = false
+  /** Called inside the broker's code, so it must only schedule work. */
+  onReached: ((state: StateName, brokerId: number) => void) | null = null
+  readonly #trial: Trial
+  readonly #clock: Clock
+  readonly #branches = new Map<BranchName, { readonly oneIn: number; readonly random: Random } | null>()
+  readonly #knobs = new Map<KnobName, number | undefined>()
+
+  constructor(trial: Trial, clock: Clock) {
+    this.#trial = trial
+    this.#clock = clock
+  }
+
+  /** The port of one process. Promise reactions of a killed process still run, and are ignored. */
+  of(brokerId: number, isAlive: () => boolean): Probes {
+    const reachedMs = new Map<StateName, number>()
+    return {
+      reach: (state) => {
+        if (!isAlive()) return
+        this.#count(state, reachedMs)
+        this.onReached?.(state, brokerId)
+      },
+      buggify: (branch) => this.isBuggifying && isAlive() && this.#takes(branch),
+      knob: (name) => this.#knob(name),
+    }
+  }
+
+  #count(state: StateName, reachedMs: Map<StateName, number>): void {
+    const nowMs = this.#clock.monotonicMs()
+    this.#trial.count(state)
+    if (reachedMs.get(state) === nowMs) return
+    for (const [other, atMs] of reachedMs) {
+      if (nowMs - atMs > PAIR_MS) reachedMs.delete(other)
+      else if (other !== state) this.#trial.pairs.add(pairOf(state, other))
+    }
+    reachedMs.set(state, nowMs)
+  }
+
+  #takes(name: BranchName): boolean {
+    let branch = this.#branches.get(name)
+    if (branch === undefined) {
+      const random = this.#trial.random(`choices of ${name}`)
+      const oneIn = TAKEN_ONE_IN[random.below(TAKEN_ONE_IN.length)]!
+      branch = this.#trial.has(`buggify:${name}`, BRANCH_ONE_IN) ? { oneIn, random } : null
+      this.#branches.set(name, branch)
+    }
+    if (branch === null || branch.random.below(branch.oneIn) !== 0) return false
+    this.#trial.count(name)
+    return true
+  }
+
+  #knob(name: KnobName): number | undefined {
+    if (this.#knobs.has(name)) return this.#knobs.get(name)
+    const values = PROBE_TABLES.flatMap(({ knobs }) => knobs[name] ?? [])
+    const value = this.#trial.pick<number | undefined>(`knob:${name}`, [undefined, ...values])
+    this.#knobs.set(name, value)
+    if (value !== undefined) this.#trial.log(`${name} is ${value} in this run`)
+    return value
+  }
+}

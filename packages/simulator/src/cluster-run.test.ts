@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type ClusterRunOptions, clusterRun } from './cluster-run.ts'
+import { REPLICATION, SINGLE_BROKER } from './cluster-scenarios.ts'
+import { Trial } from './search/trial.ts'
+
+const SEEDS_MAX = 30
+
+for (const lie of ['files', 'names'] as const) {
+  test(`the checkers detect a disk that reports fsyncs of ${lie} that it has not done`, async () => {
+    assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /lost|waits in the queue/)
+  })
+}
+
+test('the checkers detect followers that acknowledge records they have not synced', async () => {
+  const topicConfigs = { 'write.caching': 'true' }
+  assert.match(await firstAnomalies({ ...REPLICATION, topicConfigs }), /lost|moved|not in sync/)
+})
+
+/** Of the first seed that has any. */
+async function firstAnomalies(options: ClusterRunOptions): Promise<string> {
+  for (let seed = 1; seed <= SEEDS_MAX; seed++) {
+    const anomalies = await clusterRun(new Trial({ seed, faultsMs: 2_000 }), options)
+    if (anomalies.length > 0) return anomalies.join('\n')
+  }
+  return ''
+}

@@ -1,0 +1,212 @@
+/**
+ * One run of a cluster. A few loads run under faults, and then without, so that everything must come to rest. Then the brokers stop, and
+ * the checkers compare the logs on the disks with what the clients observed.
+ */
+import type { Lie } from '@ottla/broker/testing/process-disk.ts'
+import { createTopics } from '@ottla/client/admin.ts'
+import { type Cast, castOf, type Repertoire } from './cast.ts'
+import { RECOVERY_MS_MAX } from './checkers/life.ts'
+import { ClusterWatch } from './checkers/watch.ts'
+import { SimulatedCluster } from './cluster.ts'
+import { clusterFaults } from './faults/cluster-faults.ts'
+import type { Fault, FaultHost } from './faults/fault.ts'
+import { FaultSchedule } from './faults/fault-schedule.ts'
+import { finalChecks, finalLog } from './final-checks.ts'
+import { LOADS } from './loads.ts'
+import { paceOf } from './pace.ts'
+import { Rest } from './rest.ts'
+import { restoreRecords } from './restored-records.ts'
+import type { Trial } from './search/trial.ts'
+import { type Stage, stageOf } from './stage.ts'
+import {
+  BOUNDED,
+  COMPACTED,
+  DISKLESS_PLACES,
+  disklessSettings,
+  newTopics,
+  PLACES,
+  RACKS,
+  SETTINGS,
+  STRICT,
+} from './topics.ts'
+import { ProduceAndRead } from './workloads/produce-and-read.ts'
+import { Reassignments } from './workloads/reassignments.ts'
+import type { Workload } from './workloads/workload.ts'
+
+export interface ClusterRunOptions extends Repertoire {
+  /** The names of the fault kinds from which a run chooses. Default: all. */
+  readonly faults?: readonly string[]
+  /** For tests of the checkers: a disk that lies about fsync. */
+  readonly lie?: Lie
+  /** For tests of the checkers: settings of all topics that break a guarantee. */
+  readonly topicConfigs?: { readonly [name: string]: string }
+}
+
+/** More than enough for coordinators to store the outcome of the last transactions. */
+const STORED_MS = 1_000
+/** More than enough for sessions to expire, producers to time out and followers to catch up. */
+const REST_MS_MAX = 60_000
+const STEP_MS = 20
+/** The longest time until brokers that are down at the end of the faults serve again. */
+const RESTART_MS_MAX = 8_000
+/** The longest pause between two bursts of a producer. */
+const PAUSES_MS_MAX = [600, 300, 150] as const
+const FETCH_WAITS_MS = [2_000, 500, 5_000] as const
+/** A single broker restarts within milliseconds, so it can fail more often. */
+const ALONE_FAULT_PAUSE_MS_MAX = 300
+
+/** Resolves with the anomalies. */
+export async function clusterRun(trial: Trial, options: ClusterRunOptions): Promise<readonly string[]> {
+  return await new ClusterRun(trial, options).run()
+}
+
+class ClusterRun {
+  readonly #trial: Trial
+  readonly #options: ClusterRunOptions
+  readonly #cast: Cast
+  readonly #topics: ReadonlySet<string>
+  readonly #workloads: Workload[] = []
+  #stage!: Stage
+  #watch!: ClusterWatch
+  #faults: FaultSchedule | null = null
+
+  constructor(trial: Trial, options: ClusterRunOptions) {
+    this.#trial = trial
+    this.#options = options
+    this.#cast = castOf(trial, options)
+    this.#topics = new Set([...this.#cast.loads].flatMap((name) => LOADS[name].topics ?? []))
+  }
+
+  async run(): Promise<readonly string[]> {
+    const cluster = await this.#startCluster()
+    this.#stage = await this.#prepare(cluster)
+    for (const name of this.#cast.loads) {
+      const workload = await LOADS[name].start(this.#stage)
+      if (workload !== undefined) this.#workloads.push(workload)
+    }
+    this.#watch = new ClusterWatch(cluster, {
+      events: this.#trial,
+      log: this.#trial.log,
+      strictTopics: [STRICT, COMPACTED, BOUNDED],
+    })
+    await this.#runFaults()
+    // An anomaly that the watch has seen is enough, and a broken cluster may take long to come to rest.
+    const unrest = this.#watch.anomalies.length > 0 ? null : await this.#comeToRest()
+    this.#watch.end()
+    const found = [...this.#watch.anomalies, ...(unrest === null ? [] : [`stuck: ${unrest}`])]
+    return found.length > 0 ? found : await this.#stopAndCheck()
+  }
+
+  #startCluster(): Promise<SimulatedCluster> {
+    const [trial, { lie }] = [this.#trial, this.#options]
+    const { brokers, loads, farBroker, minInSyncReplicas, disklessMergeMs, hasJournal, twoDirectories } = this.#cast
+    const settings = {
+      ...SETTINGS,
+      'min.insync.replicas': String(minInSyncReplicas),
+      ...(disklessMergeMs !== null && disklessSettings(disklessMergeMs)),
+    }
+    trial.log(`${brokers} brokers, min.insync.replicas=${minInSyncReplicas}, loads: ${[...loads].join(', ')}`)
+    return SimulatedCluster.start({
+      ...{ seed: trial.seed, trial, brokers, settings, hasJournal, twoDirectories, ...(lie !== undefined && { lie }) },
+      brokerSettings: RACKS.map((rack) => ({ 'broker.rack': rack })),
+      pace: paceOf(trial.seed, farBroker === null ? null : `broker-${farBroker}`),
+    })
+  }
+
+  async #prepare(cluster: SimulatedCluster): Promise<Stage> {
+    const [trial, cast, names] = [this.#trial, this.#cast, this.#topics]
+    const { time, ids: brokers } = cluster
+    const [first, second] = [await cluster.client(), await cluster.client()]
+    const steady = await cluster.client({ isSteady: true })
+    const configs = { ...cast.topicConfigs, ...this.#options.topicConfigs }
+    const how = { names, brokers, areDiskless: cast.disklessMergeMs !== null, areAlone: cast.hasLonePartitions }
+    if (names.size > 0) await time.until(createTopics(first, newTopics(configs, how)))
+    const traffic = new ProduceAndRead({
+      time,
+      random: trial.random('traffic'),
+      pauseMsMax: trial.pick('dense-traffic', PAUSES_MS_MAX),
+      fetchWaitMs: trial.pick('fetch-wait', FETCH_WAITS_MS),
+    })
+    const places = PLACES.filter(({ topic }) => names.has(topic))
+    const rest = new Rest(cluster, traffic, places)
+    const calmSinceMs = (): number | null => this.#faults?.calmSinceMs ?? null
+    return stageOf({ trial, cast, cluster, rest, traffic, first, second, steady, calmSinceMs })
+  }
+
+  async #runFaults(): Promise<void> {
+    const { cluster, time, traffic, steady } = this.#stage
+    const reassignments = new Reassignments({ ...this.#stage, client: steady })
+    this.#workloads.push(reassignments)
+    const faults = new FaultSchedule({
+      cluster,
+      trial: this.#trial,
+      faults: (host) => this.#faultsOf(host, reassignments),
+      ...(cluster.ids.length === 1 && { pauseMsMax: ALONE_FAULT_PAUSE_MS_MAX }),
+    })
+    this.#faults = faults
+    const endMs = time.monotonicMs() + this.#trial.faultsMs
+    while (time.monotonicMs() < endMs && this.#watch.anomalies.length === 0) await this.#step()
+    if (this.#watch.anomalies.length > 0) return
+    faults.heal()
+    for (const workload of this.#workloads) workload.calmDown()
+    // Records still arrive during the recovery. A follower that could join only between two records would never do so.
+    const recoveredMs = time.monotonicMs() + RECOVERY_MS_MAX + RESTART_MS_MAX
+    do await this.#step()
+    while (!this.#watch.isWhole && time.monotonicMs() < recoveredMs)
+    traffic.endProducing()
+  }
+
+  #faultsOf(host: FaultHost, reassignments: Reassignments): readonly Fault[] {
+    const { losesDisks, loads } = this.#cast
+    const hasExpiringRecords = loads.has('expiring-records')
+    const all = clusterFaults(host, { losesDisks, hasExpiringRecords, usesObjects: loads.has('diskless') })
+    const { faults } = this.#options
+    return [...all, ...reassignments.faults(host)].filter(([name]) => faults?.includes(name) ?? true)
+  }
+
+  /** Returns what is still not at rest when the time is over; null at rest. */
+  async #comeToRest(): Promise<string | null> {
+    const { time } = this.#stage
+    const endMs = time.monotonicMs() + REST_MS_MAX
+    const isWaiting = (): boolean => this.#unrest() !== null && time.monotonicMs() < endMs
+    do {
+      while (isWaiting()) await this.#step()
+      // Coordinators store meanwhile that the last transactions are complete. Otherwise the next coordinator writes markers again.
+      await time.run(STORED_MS)
+    } while (isWaiting())
+    const unrest = this.#unrest()
+    if (unrest === null) this.#trial.log('at rest')
+    return unrest === null ? null : `${unrest}, ${REST_MS_MAX} ms after all faults have ended`
+  }
+
+  async #stopAndCheck(): Promise<string[]> {
+    const { cluster, time, traffic, first, second, steady } = this.#stage
+    const ends: readonly AsyncDisposable[] = [traffic, ...this.#workloads, first, second, steady]
+    for (const end of ends) await time.until(end[Symbol.asyncDispose]() as Promise<void>)
+    await cluster[Symbol.asyncDispose]()
+    this.#trial.count('delivery failed', traffic.sent.filter(({ error }) => error !== null).length)
+    const diskless = DISKLESS_PLACES.filter(({ topic }) => this.#cast.loads.has('diskless') && this.#topics.has(topic))
+    return [
+      ...(await restoreRecords(cluster, diskless)),
+      ...finalChecks(cluster, { workload: traffic, excusedMs: this.#watch.excusedMs }),
+      ...this.#workloads.flatMap((workload) => workload.check((place) => finalLog(cluster, place))),
+    ]
+  }
+
+  async #step(): Promise<void> {
+    const { time, calmSinceMs } = this.#stage
+    const before = time.callbacks
+    await time.run(STEP_MS)
+    if (time.callbacks === before) return
+    this.#watch.look(calmSinceMs())
+    for (const workload of this.#workloads) workload.look?.()
+  }
+
+  #unrest(): string | null {
+    for (const part of [this.#stage.rest, ...this.#workloads]) {
+      const unrest = part.unrest()
+      if (unrest !== null) return unrest
+    }
+    return null
+  }
+}

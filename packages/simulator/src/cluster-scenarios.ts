@@ -1,0 +1,80 @@
+/** The scenarios that are runs of cluster-run.ts. Each covers one area of the product with the loads and faults that matter there. */
+import { CORE_PROBES } from '@ottla/broker/probes/core-probes.ts'
+import { EVENTS } from './checkers/events.ts'
+import { type ClusterRunOptions, clusterRun } from './cluster-run.ts'
+import { KNOWN_FAULTS } from './known-faults.ts'
+import { LOADS, type LoadName } from './loads.ts'
+import type { Scenario } from './search/scenario.ts'
+
+const FAULTS_MS = 6_000
+const EXPECTED = [...EVENTS, ...CORE_PROBES.states, ...CORE_PROBES.branches]
+
+export const SINGLE_BROKER: ClusterRunOptions = {
+  brokers: 1,
+  always: ['strict', 'acks-1'],
+  loads: ['compacted', 'bounded', 'write-caching', 'recreated-topic', 'classic-group', 'transactions', 'diskless'],
+  loadCounts: [0, 1, 2],
+}
+
+export const REPLICATION: ClusterRunOptions = {
+  always: ['strict'],
+  loads: [
+    ...(['acks-1', 'bounded', 'write-caching', 'busy', 'minimums', 'recreated-topic', 'copied-log'] as const),
+    ...(['raised-factor', 'last-replica'] as const),
+  ],
+  loadCounts: [0, 1, 1, 2],
+}
+
+export const CLUSTER_SCENARIOS: readonly Scenario[] = [
+  scenario('replication', { summary: 'acks, ISR changes, elections and truncation', ...REPLICATION }),
+  scenario('journal', {
+    summary: 'the journal under crashes and disk faults',
+    hasJournal: true,
+    always: ['strict'],
+    loads: ['acks-1', 'bounded', 'compacted', 'recreated-topic'],
+    loadCounts: [0, 1],
+  }),
+  scenario('retention', {
+    summary: 'retention, DeleteRecords, compaction, and readers that stall',
+    loads: ['compacted', 'newest-values', 'bounded', 'expiring-records', 'stopped-readers'],
+    loadCounts: [1, 1, 2],
+  }),
+  scenario('groups', {
+    summary: 'classic, consumer and streams groups, and their offsets',
+    loads: ['classic-group', 'consumer-group', 'upgraded-group', 'consumer-heartbeats', 'streams-heartbeats'],
+    loadCounts: [1, 1, 2],
+  }),
+  scenario('share-groups', {
+    summary: 'the protocol of share groups',
+    always: ['share-group'],
+    loads: [],
+    loadCounts: [0],
+  }),
+  scenario('transactions', {
+    summary: 'transactional producers, and groups that copy records exactly once',
+    loads: ['transactions', 'copiers', 'late-copiers', 'unavailable-partition'],
+    loadCounts: [1, 1, 2],
+  }),
+  scenario('diskless', {
+    summary: 'diskless topics with ordinary and transactional producers',
+    always: ['diskless'],
+    loads: ['strict', 'acks-1', 'transactions'],
+    loadCounts: [1],
+  }),
+  scenario('single-broker', {
+    summary: 'one broker that loses power at any disk operation',
+    faultsMs: 2_000,
+    ...SINGLE_BROKER,
+  }),
+  scenario('mixed', {
+    summary: 'loads of all areas together, and links to another cluster',
+    loads: Object.keys(LOADS) as LoadName[],
+    loadCounts: [2, 3, 4],
+  }),
+]
+
+function scenario(name: string, options: ClusterRunOptions & { summary: string; faultsMs?: number }): Scenario {
+  const { summary, faultsMs = FAULTS_MS } = options
+  const expected = name === 'mixed' ? EXPECTED : []
+  return { name, summary, faultsMs, expected, knownFaults: KNOWN_FAULTS, run: (trial) => clusterRun(trial, options) }
+}

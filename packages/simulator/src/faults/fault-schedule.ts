@@ -1,0 +1,187 @@
+/**
+ * Decides which faults a run has, and when and where each begins. A run has a few kinds of faults. Some begin at random times; the others
+ * begin within milliseconds after a broker has reached a probed state, usually at that broker. Every fault ends at the latest at `heal`.
+ */
+import type { Random } from '@ottla/base/random.ts'
+import type { Timer } from '@ottla/base/time/timers.ts'
+import type { StateName } from '@ottla/broker/probes/probes.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import type { Trial } from '../search/trial.ts'
+import type { Fault, FaultHost } from './fault.ts'
+
+export interface FaultScheduleOptions {
+  /** Started with the same trial. */
+  readonly cluster: SimulatedCluster
+  readonly trial: Trial
+  /** The kinds from which the run chooses. */
+  readonly faults: (host: FaultHost) => readonly Fault[]
+  /** The longest pause between two faults at random times. Default: drawn from the seed. */
+  readonly pauseMsMax?: number
+}
+
+const KINDS = [2, 3, 3, 4, 5] as const
+const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
+/** Half of the faults are short. */
+const SHORT_MS_MAX = [100, 400, 800] as const
+/** Most of these exceed the session timeout of brokers. */
+const LONG_MS_MAX = [2_000, 5_000, 9_000] as const
+/** The share of states that trigger faults in a run. */
+const TRIGGER_ONE_IN = 4
+const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
+/** The share of triggered faults that begin at a random broker. */
+const ELSEWHERE_ONE_IN = 4
+/** The longest pause of all triggers after a triggered fault. The state that triggered it pauses four times as long. */
+const TRIGGER_PAUSE_MS_MAX = 1_000
+const RESTART_PAUSE_MS = 500
+
+export class FaultSchedule {
+  readonly #cluster: SimulatedCluster
+  readonly #trial: Trial
+  readonly #faults: readonly Fault[]
+  readonly #times: Random
+  readonly #pauseMsMax: number
+  readonly #shortMsMax: number
+  readonly #longMsMax: number
+  /** What is still to be done for faults that have begun. */
+  readonly #pending = new Map<Timer, () => void>()
+  readonly #atTheEnd: (() => void)[] = []
+  /** From when each state may trigger a fault; never, if it is no trigger in this run. */
+  readonly #armedMs = new Map<StateName, number>()
+  #allArmedMs = 0
+  #random: Random
+  #begun = 0
+  #isHealed = false
+  #calmSinceMs: number | null = null
+
+  /** Begins the faults. */
+  constructor({ cluster, trial, faults, pauseMsMax }: FaultScheduleOptions) {
+    this.#cluster = cluster
+    this.#trial = trial
+    this.#times = trial.random('fault times')
+    this.#random = trial.random('faults')
+    this.#pauseMsMax = pauseMsMax ?? this.#pick(PAUSES_MS_MAX)
+    this.#shortMsMax = this.#pick(SHORT_MS_MAX)
+    this.#longMsMax = this.#pick(LONG_MS_MAX)
+    const kinds = new Map(faults(this.#host()).map((fault) => [`fault:${fault[0]}`, fault]))
+    this.#faults = trial.some([...kinds.keys()], this.#pick(KINDS)).map((name) => kinds.get(name)!)
+    cluster.onFailed = (id) => this.#restart(id)
+    cluster.probes!.isBuggifying = true
+    cluster.probes!.onReached = (state, id) => this.#trigger(state, id)
+    this.#beginAtRandomTime()
+  }
+
+  /** Since when no fault is active and every broker serves, as far as calls of this getter have observed; null if that is not so now. */
+  get calmSinceMs(): number | null {
+    const cluster = this.#cluster
+    const isCalm = this.#isHealed && this.#pending.size === 0 && cluster.ids.every((id) => cluster.serving(id) !== null)
+    this.#calmSinceMs = isCalm ? (this.#calmSinceMs ?? cluster.time.monotonicMs()) : null
+    return this.#calmSinceMs
+  }
+
+  /** Ends all faults, and starts the brokers that do not run. No new faults follow. */
+  heal(): void {
+    this.#trial.log('all faults end')
+    this.#isHealed = true
+    this.#cluster.probes!.isBuggifying = false
+    this.#cluster.probes!.onReached = null
+    for (const act of this.#atTheEnd) act()
+    for (const [timer, act] of [...this.#pending]) {
+      timer.cancel()
+      this.#pending.delete(timer)
+      act()
+    }
+    for (const id of this.#cluster.ids) this.#start(id)
+  }
+
+  #host(): FaultHost {
+    const schedule = this
+    return {
+      cluster: this.#cluster,
+      get random() {
+        return schedule.#random
+      },
+      events: this.#trial,
+      log: this.#trial.log,
+      start: (id) => this.#start(id),
+      later: (act, msMax = this.#longMsMax) => {
+        return this.#after(1 + this.#random.below(this.#pick([Math.min(this.#shortMsMax, msMax), msMax])), act)
+      },
+      after: (delayMs, act) => this.#after(delayMs, act),
+      atTheEnd: (act) => void this.#atTheEnd.push(act),
+      pick: (items) => this.#pick(items),
+    }
+  }
+
+  #beginAtRandomTime(): void {
+    const id = this.#cluster.ids[this.#times.below(this.#cluster.ids.length)]!
+    this.#cluster.time.after(this.#times.below(this.#pauseMsMax), () => {
+      if (this.#isHealed) return
+      this.#begin(id, `random-${++this.#begun}`)
+      this.#beginAtRandomTime()
+    })
+  }
+
+  #trigger(state: StateName, brokerId: number): void {
+    const { time, ids } = this.#cluster
+    const nowMs = time.monotonicMs()
+    if (nowMs < this.#allArmedMs) return
+    if (!this.#armedMs.has(state))
+      this.#armedMs.set(state, this.#trial.has(`after:${state}`, TRIGGER_ONE_IN) ? 0 : Infinity)
+    if (nowMs < this.#armedMs.get(state)!) return
+    const occurrence = `${state}-${this.#trial.counts.get(state)}`
+    const random = this.#trial.random(`trigger ${occurrence}`)
+    const pauseMs = random.below(TRIGGER_PAUSE_MS_MAX)
+    this.#allArmedMs = nowMs + pauseMs
+    this.#armedMs.set(state, nowMs + 4 * pauseMs)
+    const id = random.below(ELSEWHERE_ONE_IN) === 0 ? ids[random.below(ids.length)]! : brokerId
+    const delayMs = random.float() * TRIGGER_DELAYS_MS_MAX[random.below(TRIGGER_DELAYS_MS_MAX.length)]!
+    time.after(delayMs, () => {
+      if (this.#isHealed) return
+      this.#trial.log(`broker ${brokerId} reached ${state} ${delayMs.toFixed(1)} ms ago`)
+      this.#begin(id, occurrence)
+    })
+  }
+
+  /** Each fault is a feature of the trial, so that shrinking can remove it. */
+  #begin(id: number, name: string): void {
+    if (this.#faults.length === 0 || !this.#trial.has(`at:${name}`, 1)) return
+    this.#random = this.#trial.random(`fault ${name}`)
+    this.#pick(this.#faults)[1](id)
+  }
+
+  #start(id: number): void {
+    const { log } = this.#trial
+    if (this.#cluster.isRunning(id)) return
+    log(`broker ${id} starts`)
+    this.#cluster.launchBroker(id).then(
+      () => log(`broker ${id} serves`),
+      (error: Error) => {
+        this.#trial.count('start failed')
+        log(`broker ${id} fails to start: ${error.message}`)
+        this.#after(RESTART_PAUSE_MS, () => this.#start(id))
+      },
+    )
+  }
+
+  /** Restarts a broker that has exited with an error, as a supervisor would. */
+  #restart(id: number): void {
+    this.#trial.count('broker failed')
+    this.#trial.log(`broker ${id} has exited with an error`)
+    this.#after(RESTART_PAUSE_MS, () => this.#start(id))
+  }
+
+  #after(delayMs: number, act: () => void): number {
+    const { time } = this.#cluster
+    const waitMs = this.#isHealed ? Math.min(delayMs, RESTART_PAUSE_MS) : delayMs
+    const timer = time.after(waitMs, () => {
+      this.#pending.delete(timer)
+      act()
+    })
+    this.#pending.set(timer, act)
+    return Math.round(time.monotonicMs() + waitMs)
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[this.#random.below(items.length)]!
+  }
+}

@@ -1,0 +1,314 @@
+/** The loads from which a cluster run chooses: what each needs, and how it starts. docs/fault-tests.md lists what each checks. */
+import { CODECS } from '@ottla/protocol/records/compression.ts'
+import { replicaLog, storedOffsets } from './checkers/replica-logs.ts'
+import { copyIn } from './copied-logs.ts'
+import { committedLog, holders } from './final-checks.ts'
+import type { Stage } from './stage.ts'
+import {
+  BOUNDED,
+  BOUNDED_PLACE,
+  BUSY,
+  BUSY_PLACE,
+  CACHED,
+  CACHED_PLACE,
+  COMPACTED,
+  COMPACTED_PLACE,
+  COPIED,
+  COPIED_PLACES,
+  EXPIRING,
+  EXPIRING_PLACE,
+  LARGE,
+  LARGE_PLACE,
+  MIXED,
+  MIXED_PLACE,
+  NEWEST,
+  NEWEST_PLACE,
+  PIPELINED,
+  PIPELINED_PLACE,
+  RACKS,
+  REMAINS,
+  REMAINS_PLACE,
+  RETENTION_CHECK_MS,
+  STRICT,
+  STRICT_PLACES,
+  TRANSACTED,
+  TRANSACTED_PLACES,
+} from './topics.ts'
+import { AwayPartition } from './workloads/away-partition.ts'
+import { Churn } from './workloads/churn.ts'
+import { CopyingGroup } from './workloads/copying-group.ts'
+import { ExpiringRecords } from './workloads/expiring-records.ts'
+import { Group } from './workloads/group.ts'
+import type { HeartbeatProtocol } from './workloads/heartbeat-protocols.ts'
+import { Heartbeats } from './workloads/heartbeats.ts'
+import { LastReplica } from './workloads/last-replica.ts'
+import { Minimums } from './workloads/minimums.ts'
+import { Mirror } from './workloads/mirror.ts'
+import { NewestValues } from './workloads/newest-values.ts'
+import { Pipeline } from './workloads/pipeline.ts'
+import { Queue } from './workloads/queue.ts'
+import { RaisedFactor } from './workloads/raised-factor.ts'
+import { RecreatedTopic } from './workloads/recreated-topic.ts'
+import { StoppedReaders } from './workloads/stopped-readers.ts'
+import { Transactions } from './workloads/transactions.ts'
+import { isAt, nameOf, type Place, type Workload } from './workloads/workload.ts'
+
+export type LoadName =
+  | 'copied-log'
+  | 'strict'
+  | 'acks-1'
+  | 'compacted'
+  | 'bounded'
+  | 'write-caching'
+  | 'busy'
+  | 'minimums'
+  | 'recreated-topic'
+  | 'classic-group'
+  | 'consumer-group'
+  | 'upgraded-group'
+  | 'consumer-heartbeats'
+  | 'streams-heartbeats'
+  | 'share-group'
+  | 'transactions'
+  | 'copiers'
+  | 'late-copiers'
+  | 'newest-values'
+  | 'expiring-records'
+  | 'stopped-readers'
+  | 'diskless'
+  | 'mirror'
+  | 'raised-factor'
+  | 'last-replica'
+  | 'unavailable-partition'
+
+export interface Load {
+  /** The topics that must exist before it starts. */
+  readonly topics?: readonly string[]
+  /** Loads that it depends on, directly or not. They stand before it in the table. */
+  readonly needs?: readonly LoadName[]
+  readonly needsThreeBrokers?: true
+  /** Its data do not survive the loss of a disk. */
+  readonly needsAllDisks?: true
+  /** It begins when all faults have ended. */
+  readonly isFinale?: true
+  /** Returns nothing if it only adds producers and readers to the stage's traffic. */
+  readonly start: (stage: Stage) => Workload | Promise<Workload> | void | Promise<void>
+}
+
+/** The pause between two records of the busy topic. */
+const BUSY_MS = 12
+/** Until retention has removed some segments one by one, also with slow fsyncs. */
+const DELETION_MS_MAX = 2_500
+const COPIED_RECORDS = 5
+/** More than a partition reaches by itself in a run. */
+const COPIED_EPOCH_MAX = 200
+/** The number of keys in the compacted topic. */
+const KEYS = 5
+const DELAYED_ONE_IN = 4
+const DELAY_MS_MAX = 5_000
+
+/** Loads start in this order. */
+export const LOADS: { readonly [name in LoadName]: Load } = {
+  'copied-log': { needs: ['strict'], start: copyLog },
+  strict: { topics: [STRICT], start: strict },
+  'acks-1': {
+    topics: [MIXED],
+    start: ({ traffic, first, second }) => {
+      traffic.produce(first, { name: 'careful', acks: 'all', places: [MIXED_PLACE] })
+      traffic.produce(second, { name: 'hasty', acks: 1, places: [MIXED_PLACE] })
+      traffic.read(first, { name: 'mixed reader', places: [MIXED_PLACE] })
+    },
+  },
+  compacted: {
+    topics: [COMPACTED],
+    start: ({ traffic, first, second }) => {
+      traffic.produce(first, { name: 'keyed', acks: 'all', places: [COMPACTED_PLACE], keys: KEYS })
+      traffic.read(second, { name: 'keyed reader', places: [COMPACTED_PLACE], rack: RACKS[2] })
+    },
+  },
+  bounded: { topics: [BOUNDED], start: bounded },
+  'write-caching': {
+    topics: [CACHED],
+    needsAllDisks: true,
+    start: ({ traffic, steady }) => traffic.produce(steady, { name: 'cached', acks: 'all', places: [CACHED_PLACE] }),
+  },
+  busy: { topics: [BUSY], start: busy },
+  minimums: {
+    needs: ['strict'],
+    start: (stage) =>
+      new Minimums({ ...stage, brokers: [1, 2, 3], topic: STRICT, least: stage.cast.losesDisks ? 2 : 1 }),
+  },
+  'recreated-topic': { start: (stage) => new RecreatedTopic({ ...stage, writer: stage.second }) },
+  'classic-group': group('classic'),
+  'consumer-group': group('consumer'),
+  'upgraded-group': group('both'),
+  'consumer-heartbeats': heartbeats('consumer'),
+  'streams-heartbeats': heartbeats('streams'),
+  'share-group': { needs: ['strict'], start: shareGroup },
+  transactions: {
+    topics: [TRANSACTED],
+    start: (stage) => {
+      readCommitted(stage, TRANSACTED_PLACES)
+      return new Transactions({ ...stage, places: TRANSACTED_PLACES, readings: stage.traffic.readings })
+    },
+  },
+  copiers: {
+    topics: [COPIED],
+    needs: ['transactions'],
+    start: (stage) => {
+      const copies = { group: 'copiers', from: TRANSACTED, to: COPIED, partitions: COPIED_PLACES.length }
+      return new CopyingGroup({ ...copying(stage, COPIED_PLACES), ...copies })
+    },
+  },
+  'late-copiers': {
+    topics: [REMAINS],
+    needs: ['bounded'],
+    start: (stage) => {
+      const startOffset = (place: Place): number | null => stage.rest.leading(place)?.logStartOffset ?? null
+      const copies = { group: 'late copiers', from: BOUNDED, to: REMAINS, partitions: 1, startOffset }
+      return new CopyingGroup({ ...copying(stage, [REMAINS_PLACE]), ...copies })
+    },
+  },
+  'newest-values': { topics: [NEWEST], start: newestValues },
+  'expiring-records': { topics: [EXPIRING], start: expiringRecords },
+  'stopped-readers': {
+    topics: [LARGE],
+    start: (stage) => new StoppedReaders({ ...stage, writer: stage.steady, place: LARGE_PLACE }),
+  },
+  diskless: {
+    topics: [PIPELINED],
+    start: (stage) => new Pipeline({ ...stage, client: stage.steady, place: PIPELINED_PLACE }),
+  },
+  mirror: { start: mirror },
+  'raised-factor': {
+    isFinale: true,
+    start: (stage) => new RaisedFactor({ ...stage, openClient: () => stage.clients.open({ isSteady: true }).client }),
+  },
+  'last-replica': {
+    isFinale: true,
+    needsThreeBrokers: true,
+    start: (stage) => new LastReplica({ ...stage, client: stage.steady, losesDisks: stage.cast.losesDisks }),
+  },
+  'unavailable-partition': {
+    isFinale: true,
+    needsThreeBrokers: true,
+    start: (stage) => new AwayPartition({ ...stage, client: stage.steady }),
+  },
+}
+
+function strict({ trial, cast, time, traffic, first, second }: Stage): void {
+  const random = trial.random('delays')
+  const deliverAtMs = (): number | null =>
+    cast.loads.has('share-group') && random.below(DELAYED_ONE_IN) === 0
+      ? time.wallMs() + random.below(DELAY_MS_MAX)
+      : null
+  const compression = trial.pick('compression', ['none', ...CODECS])
+  traffic.produce(first, { name: 'first', acks: 'all', places: STRICT_PLACES, deliverAtMs })
+  traffic.produce(second, { name: 'second', acks: 'all', places: STRICT_PLACES, compression })
+  traffic.read(first, { name: 'reader', places: STRICT_PLACES, leavesOff: true })
+  if (trial.has('near-reader')) traffic.read(second, { name: 'near reader', places: STRICT_PLACES, rack: RACKS[2] })
+}
+
+function bounded(stage: Stage): Workload {
+  const { traffic, rest, first, second } = stage
+  traffic.produce(first, { name: 'bounded', acks: 'all', places: [BOUNDED_PLACE] })
+  traffic.read(second, { name: 'late reader', places: [BOUNDED_PLACE], skipsWhatIsGone: true })
+  const startOffset = (id = rest.leaderOf(BOUNDED_PLACE)) => rest.replica(id, BOUNDED_PLACE)?.logStartOffset ?? null
+  return new Churn({ ...stage, place: BOUNDED_PLACE, startOffset })
+}
+
+function busy({ trial, traffic, steady }: Stage): void {
+  const acks = trial.pick<'all' | 1>('busy-acks-1', ['all', 1])
+  traffic.produce(steady, { name: 'busy', acks, places: [BUSY_PLACE], everyMs: BUSY_MS })
+  // With acks=1 a record that only the leader had can be lost after a reader has seen it.
+  if (acks === 'all') traffic.read(steady, { name: 'busy reader', places: [BUSY_PLACE] })
+}
+
+/** All replicas get the same files while their brokers are stopped. */
+async function copyLog({ trial, cluster, time, traffic }: Stage): Promise<void> {
+  const place = STRICT_PLACES[0]!
+  const random = trial.random('copied log')
+  const epochs = Array.from({ length: COPIED_RECORDS }, () => random.below(COPIED_EPOCH_MAX)).toSorted((a, b) => a - b)
+  const records = epochs.map((leaderEpoch, i) => ({ value: `copied ${i}`, leaderEpoch }))
+  for (const id of cluster.ids) await cluster.stopBroker(id)
+  for (const id of holders(cluster, place)) copyIn(cluster.disk(id), place, records)
+  await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+  traffic.found(
+    place,
+    records.map(({ value }) => value),
+  )
+  trial.count('log copied from another cluster')
+  trial.log(`${nameOf(place)} has ${records.length} records of another cluster, up to leader epoch ${epochs.at(-1)}`)
+}
+
+function group(protocol: 'classic' | 'consumer' | 'both'): Load {
+  return { needs: ['strict'], start: (stage) => new Group({ ...stage, protocol, places: STRICT_PLACES }) }
+}
+
+function heartbeats(protocol: HeartbeatProtocol): Load {
+  const topics = [STRICT, BUSY]
+  const partitionCount = (): number => STRICT_PLACES.length + 1
+  return { topics, start: (stage) => new Heartbeats({ ...stage, protocol, topics, partitionCount }) }
+}
+
+function shareGroup(stage: Stage): Workload {
+  const leadership = (place: Place) => {
+    const id = stage.leaderOf(place)
+    return { id, text: stage.leadershipOf(place), wallMs: id < 0 ? 0 : stage.cluster.wallMsOf(id) }
+  }
+  return new Queue({ ...stage, client: stage.steady, places: STRICT_PLACES, leadership })
+}
+
+function readCommitted({ trial, traffic, second }: Stage, places: readonly Place[]): void {
+  const isolation = 'read_committed'
+  traffic.read(second, { name: 'committed reader', places, isolation, leavesOff: true })
+  if (trial.has('near-reader'))
+    traffic.read(second, { name: 'near committed reader', places, isolation, rack: RACKS[2] })
+}
+
+/** Starts the readers of the copies, and returns the options that all copying groups share. */
+function copying(stage: Stage, copies: readonly Place[]) {
+  readCommitted(stage, copies)
+  const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)
+  return { ...stage, protocol, readingOf: (place: Place) => stage.traffic.readings.find(isAt(place))! }
+}
+
+function newestValues(stage: Stage): Workload {
+  const { cluster, first: writer, second: reader } = stage
+  const place = NEWEST_PLACE
+  const leaderId = (): number => stage.leaderOf(place)
+  return new NewestValues({
+    ...{ ...stage, place, writer, reader, leaderId },
+    leadership: () => stage.leadershipOf(place),
+    stored: () => (leaderId() < 0 ? new Set() : storedOffsets(cluster.disk(leaderId()), place)),
+    replicas: () => new Map(holders(cluster, place).map((id) => [id, committedLog(cluster, place, id)])),
+  })
+}
+
+function expiringRecords(stage: Stage): Workload {
+  const { cluster, rest } = stage
+  const place = EXPIRING_PLACE
+  return new ExpiringRecords({
+    ...stage,
+    client: stage.steady,
+    place,
+    deletionMsMax: RETENTION_CHECK_MS + DELETION_MS_MAX,
+    leaderId: () => rest.leaderOf(place),
+    lifeOf: (id) => cluster.lifeOf(id),
+    logOn: (id) => {
+      const replica = rest.replica(id, place)
+      return replica === undefined ? null : { isOffline: replica.isOffline, segments: replica.log.segmentCount }
+    },
+    fillDisk: (id) => cluster.fillDisk(id),
+  })
+}
+
+function mirror(stage: Stage): Promise<Workload> {
+  const { cluster, rest } = stage
+  return Mirror.start({
+    ...stage,
+    client: stage.steady,
+    leading: (place) => rest.leading(place),
+    finalLogs: (place) => holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place).bytes),
+  })
+}

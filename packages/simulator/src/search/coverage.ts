@@ -1,0 +1,59 @@
+/** Sums up the runs of a search: their cost, and the states, pairs of states and events that no run has reached. Pure. */
+import { isTestFile, type Result } from './case.ts'
+
+/** The name under which all test files are counted. */
+export const MODELS = 'models'
+
+export interface Totals {
+  runs: number
+  failed: number
+  cpuMs: number
+}
+
+export class Coverage {
+  /** By scenario. */
+  readonly totals = new Map<string, Totals>()
+  readonly counts = new Map<string, number>()
+  readonly #pairs = new Set<string>()
+  /** The states that each scenario has reached. Only states of one scenario can meet. */
+  readonly #reached = new Map<string, Set<string>>()
+  readonly #states: ReadonlySet<string>
+
+  /** `states`: the names of all probed states. */
+  constructor(states: readonly string[]) {
+    this.#states = new Set(states)
+  }
+
+  add({ case: { focus }, anomalies, counts, pairs, cpuMs }: Result): void {
+    const totals = this.totalsOf(isTestFile(focus) ? MODELS : focus)
+    totals.runs++
+    totals.cpuMs += cpuMs
+    if (anomalies.length > 0) totals.failed++
+    for (const pair of pairs) this.#pairs.add(pair)
+    for (const [event, times] of Object.entries(counts)) {
+      this.counts.set(event, (this.counts.get(event) ?? 0) + times)
+      if (this.#states.has(event)) this.#reached.set(focus, (this.#reached.get(focus) ?? new Set<string>()).add(event))
+    }
+  }
+
+  totalsOf(focus: string): Totals {
+    if (!this.totals.has(focus)) this.totals.set(focus, { runs: 0, failed: 0, cpuMs: 0 })
+    return this.totals.get(focus)!
+  }
+
+  neverReached(expected: readonly string[]): string[] {
+    return [...new Set(expected)].filter((event) => !this.counts.get(event))
+  }
+
+  /** The pairs of states that one scenario has both reached, but never in quick succession on one broker. */
+  get pairs(): { readonly met: number; readonly neverMet: readonly string[] } {
+    const possible = [...this.#reached.values()].flatMap((states) => {
+      return [...states].flatMap((one) => [...states].filter((other) => one < other).map((other) => pairOf(one, other)))
+    })
+    return { met: this.#pairs.size, neverMet: [...new Set(possible)].filter((pair) => !this.#pairs.has(pair)).sort() }
+  }
+}
+
+export function pairOf(one: string, other: string): string {
+  return one < other ? `${one} + ${other}` : `${other} + ${one}`
+}

@@ -1,0 +1,81 @@
+/** The search for new faults: reports and shrinks each failure, adds it to the list that `npm test` runs, and sums up the coverage. */
+import { appendFileSync } from 'node:fs'
+import { REGRESSIONS_PATH, regressions } from '@ottla/base/seeds.ts'
+import { PROBE_TABLES } from '../cluster-probes.ts'
+import { isTestFile, kindOf, type Result, replayCommand } from './case.ts'
+import { Coverage } from './coverage.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { type SearchOptions, search } from './search.ts'
+import { shrink } from './shrink.ts'
+import type { Worker } from './worker.ts'
+
+export interface FuzzOptions extends Omit<SearchOptions, 'coverage' | 'onFailure'> {
+  readonly isFirst: boolean
+  readonly isDryRun: boolean
+  readonly showsCoverage: boolean
+  readonly print: (line: string) => void
+}
+
+const TRANSCRIPT_LINES_MAX = 40
+const ANOMALIES_MAX = 5
+const PAIRS_MAX = 10
+
+/** Resolves with whether no run has failed. */
+export async function fuzz(options: FuzzOptions): Promise<boolean> {
+  const { print, isFirst, isDryRun } = options
+  const coverage = new Coverage(PROBE_TABLES.flatMap(({ states }) => states))
+  const kinds = new Set<string>()
+  const onFailure = async (failed: Result, worker: Worker): Promise<boolean> => {
+    const { focus, seed } = failed.case
+    print(
+      `FAILED ${focus}, seed ${seed}: ${failed.anomalies[0]!.split('\n')[0]}\n  replay: ${replayCommand(failed.case)}`,
+    )
+    // One fault usually fails many seeds. Only the first of its kind is worth the time for shrinking, and a place in the list.
+    const kind = `${focus} ${kindOf(failed)}`
+    if (isDryRun || kinds.has(kind)) return !isFirst
+    kinds.add(kind)
+    const isShrinkable = !isTestFile(focus) && failed.features.length > 0
+    const smallest = isShrinkable ? await shrink(failed, (one) => worker.run(one)) : failed
+    print(describe(smallest))
+    record(smallest)
+    return !isFirst
+  }
+  print(`Searching ${options.focuses.join(', ')} from seed ${options.from} with ${options.jobs} processes`)
+  await search({ ...options, coverage, onFailure })
+  for (const line of summaryOf(coverage, options)) print(line)
+  return [...coverage.totals.values()].every(({ failed }) => failed === 0)
+}
+
+function describe({ case: one, transcript, anomalies, features }: Result): string {
+  return [
+    ...transcript.slice(-TRANSCRIPT_LINES_MAX),
+    ...anomalies.slice(0, ANOMALIES_MAX),
+    ...(features.length > 0 ? [`  features left after shrinking: ${features.join(', ')}`] : []),
+    `  replay: ${replayCommand(one)}`,
+    '  Added to regression-seeds.jsonl, which npm test runs.',
+  ].join('\n')
+}
+
+function record({ case: one, anomalies }: Result): void {
+  if (regressions().some(({ focus, seed }) => focus === one.focus && seed === one.seed)) return
+  appendFileSync(REGRESSIONS_PATH, `${JSON.stringify({ ...one, anomaly: kindOf({ anomalies }) })}\n`)
+}
+
+function* summaryOf(coverage: Coverage, { focuses, showsCoverage }: FuzzOptions): Generator<string> {
+  const row = (name: string, cells: readonly (string | number)[]): string =>
+    name.padEnd(16) + cells.map((cell) => String(cell).padStart(10)).join('')
+  yield row('', ['runs', 'failed', 'CPU s', 'each'])
+  for (const [focus, { runs, failed, cpuMs }] of coverage.totals) {
+    yield row(focus, [runs, failed, (cpuMs / 1000).toFixed(1), (cpuMs / 1000 / Math.max(1, runs)).toFixed(2)])
+  }
+  if (showsCoverage)
+    for (const name of [...coverage.counts.keys()].sort()) yield `${name}: ${coverage.counts.get(name)}`
+  const never = coverage.neverReached(
+    SCENARIOS.flatMap(({ name, expected }) => (focuses.includes(name) ? expected : [])),
+  )
+  yield `Never reached: ${never.join(', ') || 'nothing'}`
+  const { met, neverMet } = coverage.pairs
+  const shown = showsCoverage ? neverMet : neverMet.slice(0, PAIRS_MAX)
+  yield `Pairs of states: ${met} met, ${neverMet.length} never${shown.length < neverMet.length ? ' (--coverage prints all)' : ''}`
+  for (const pair of shown) yield `  ${pair}`
+}

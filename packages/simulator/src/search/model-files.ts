@@ -1,0 +1,15 @@
+/** Finds the files with model and property tests: those that take their seeds from packages/base. */
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { REPOSITORY_ROOT } from '@ottla/base/seeds.ts'
+
+const IMPORTS_SEEDS = /from '(@ottla\/base|\.)\/(seeds|fast-check)\.ts'/
+/** They test the seeds themselves, or run scenarios that the search runs directly. */
+const EXCLUDED = ['packages/base/src/seeds.test.ts', 'packages/simulator/**']
+
+/** Paths in the repository. */
+export function modelFiles(): string[] {
+  return globSync('packages/*/src/**/*.test.ts', { cwd: REPOSITORY_ROOT, exclude: EXCLUDED })
+    .filter((path) => IMPORTS_SEEDS.test(readFileSync(join(REPOSITORY_ROOT, path), 'utf8')))
+    .sort()
+}

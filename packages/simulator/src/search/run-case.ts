@@ -1,0 +1,30 @@
+/** Runs one case of a scenario in this process. Importing this file loads the broker. */
+import type { Case, Result } from './case.ts'
+import type { Scenario } from './scenario.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { Trial } from './trial.ts'
+
+/** Never rejects for a scenario that exists: every failure is an anomaly. */
+export async function runCase(one: Case): Promise<Omit<Result, 'cpuMs'>> {
+  const scenario = SCENARIOS.find(({ name }) => name === one.focus)
+  if (scenario === undefined) throw new Error(`There is no scenario "${one.focus}"`)
+  const without = [...(one.without ?? []), ...featuresOfKnownFaults(scenario, one.known)]
+  const trial = new Trial({ seed: one.seed, faultsMs: one.faultsMs ?? scenario.faultsMs, without })
+  const anomalies = await scenario.run(trial).catch((error: Error) => [`exception: ${error.stack}`])
+  const { transcript, features, counts, pairs } = trial
+  const ran = { ...one, faultsMs: trial.faultsMs }
+  return {
+    case: ran,
+    anomalies,
+    transcript,
+    features: [...features],
+    counts: Object.fromEntries(counts),
+    pairs: [...pairs],
+  }
+}
+
+/** Two faults may share a feature, which stays on if one of them is wanted. */
+function featuresOfKnownFaults({ knownFaults }: Scenario, wanted: string | undefined): string[] {
+  const kept = knownFaults.find(({ name }) => name === wanted)?.features ?? []
+  return knownFaults.flatMap(({ features }) => features).filter((feature) => !kept.includes(feature))
+}

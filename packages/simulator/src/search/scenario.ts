@@ -1,0 +1,31 @@
+/** What the search needs to know about a kind of simulated run. */
+import type { Trial } from './trial.ts'
+
+export interface Scenario {
+  /** The value of `--focus`. */
+  readonly name: string
+  /** One line for `--list`. */
+  readonly summary: string
+  /** The default for the simulated time with faults. */
+  readonly faultsMs: number
+  /** The probed states and counted events that many runs must reach. The search reports those that no run has reached. */
+  readonly expected: readonly string[]
+  readonly knownFaults: readonly KnownFault[]
+  /**
+   * Resolves with the anomalies, each as `kind: details`. Shrinking keeps the kind of the first one. The same trial must give the same
+   * transcript.
+   */
+  run(trial: Trial): Promise<readonly string[]>
+}
+
+/** A fault of the product that is not fixed yet. The search switches off the features that expose it, unless `--known` names it. */
+export interface KnownFault {
+  readonly name: string
+  /** What goes wrong for a user. */
+  readonly summary: string
+  readonly features: readonly string[]
+  /** The scenario of its area, if several list it. */
+  readonly focus?: string
+  /** Matches the anomaly by which the fault shows. */
+  readonly anomaly: RegExp
+}

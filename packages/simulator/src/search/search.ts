@@ -1,0 +1,61 @@
+/** Hands out cases to workers until a limit is reached. Each focus gets the same CPU time, or the same number of seeds. */
+import { systemClock } from '@ottla/base/time/clock.ts'
+import { type Case, isTestFile, type Result } from './case.ts'
+import { type Coverage, MODELS } from './coverage.ts'
+import { modelFiles } from './model-files.ts'
+import { Worker } from './worker.ts'
+
+export interface SearchOptions {
+  /** Scenarios, test files, or `models` for all test files in turn. */
+  readonly focuses: readonly string[]
+  /** What all cases have in common. */
+  readonly common: Omit<Case, 'focus' | 'seed'>
+  /** The first seed of each focus. */
+  readonly from: number
+  /** No run begins after this time. */
+  readonly durationMs: number
+  /** The most runs of each focus. */
+  readonly runsMax: number
+  readonly jobs: number
+  readonly coverage: Coverage
+  /** May use the worker, for example to shrink. Resolves with whether the search goes on. */
+  readonly onFailure: (failed: Result, worker: Worker) => Promise<boolean>
+}
+
+/** A test file runs its usual number of seeds from the first one on, which is less than this. */
+const SEEDS_PER_FILE = 1_000
+
+export async function search(options: SearchOptions): Promise<void> {
+  const { focuses, common, from, runsMax, coverage } = options
+  const endMs = systemClock.monotonicMs() + options.durationMs
+  const begun = new Map(focuses.map((focus) => [focus, 0]))
+  const files = focuses.includes(MODELS) ? modelFiles() : []
+  let isStopped = false
+
+  /** Counts runs in flight too, so that several workers do not all choose the same focus. */
+  const costOf = (focus: string): number => {
+    const { runs, cpuMs } = coverage.totalsOf(isTestFile(focus) ? MODELS : focus)
+    return ((cpuMs + 1) / (runs + 1)) * begun.get(focus)!
+  }
+  const next = (): Case | null => {
+    if (isStopped || systemClock.monotonicMs() >= endMs) return null
+    const [focus] = focuses.filter((one) => begun.get(one)! < runsMax).sort((a, b) => costOf(a) - costOf(b))
+    if (focus === undefined) return null
+    const index = begun.get(focus)!
+    begun.set(focus, index + 1)
+    if (focus !== MODELS && !isTestFile(focus)) return { ...common, focus, seed: from + index }
+    return {
+      focus: focus === MODELS ? files[(from + index) % files.length]! : focus,
+      seed: from + index * SEEDS_PER_FILE,
+    }
+  }
+  const work = async (): Promise<void> => {
+    using worker = new Worker(common.plant)
+    for (let one = next(); one !== null; one = next()) {
+      const result = await worker.run(one)
+      coverage.add(result)
+      if (result.anomalies.length > 0 && !isStopped && !(await options.onFailure(result, worker))) isStopped = true
+    }
+  }
+  await Promise.all(Array.from({ length: options.jobs }, work))
+}

@@ -1,0 +1,78 @@
+/**
+ * One simulated run: the choices that follow from its seed, and the record of what happened.
+ *
+ * Each choice has a name, and depends only on the seed and that name. So one feature can be switched off while all other choices stay
+ * the same. Shrinking and the list of known faults rely on this.
+ */
+import { type Random, seededRandom } from '@ottla/base/random.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+
+export interface TrialOptions {
+  readonly seed: number
+  /** The simulated time with faults. */
+  readonly faultsMs: number
+  /** The features that are off, whatever the seed chooses. */
+  readonly without?: Iterable<string>
+}
+
+export class Trial {
+  readonly seed: number
+  readonly faultsMs: number
+  /** The features that are on, in the order of their first use. */
+  readonly features = new Set<string>()
+  /** How often each event has occurred. */
+  readonly counts = new Map<string, number>()
+  /** The pairs of probed states that one broker has reached in quick succession. */
+  readonly pairs = new Set<string>()
+  readonly transcript: string[] = []
+  /** The source of the transcript's timestamps. */
+  clock: Pick<Clock, 'monotonicMs'> | null = null
+  readonly #without: ReadonlySet<string>
+
+  constructor({ seed, faultsMs, without = [] }: TrialOptions) {
+    this.seed = seed
+    this.faultsMs = faultsMs
+    this.#without = new Set(without)
+  }
+
+  /** An independent stream of random numbers. */
+  random(stream: string): Random {
+    return seededRandom(`${stream} of ${this.seed}`)
+  }
+
+  /** Whether the run has the feature, as one run in `oneIn` does. */
+  has(feature: string, oneIn = 2): boolean {
+    return this.random(feature).below(oneIn) === 0 && this.#enable(feature)
+  }
+
+  /** One of the values. The first is the plain one, which the run uses if the feature is off. */
+  pick<const T>(feature: string, values: readonly [T, ...T[]]): T {
+    const index = this.random(feature).below(values.length)
+    return values[index > 0 && this.#enable(feature) ? index : 0]!
+  }
+
+  /** `count` of the features, or fewer if some of the chosen ones are off (swarm testing: Groce et al., ISSTA 2012). */
+  some<Feature extends string>(features: readonly Feature[], count: number): Feature[] {
+    return [...new Set(features)]
+      .map((feature) => ({ feature, rank: this.random(feature).float() }))
+      .sort((left, right) => left.rank - right.rank)
+      .slice(0, count)
+      .map(({ feature }) => feature)
+      .filter((feature) => this.#enable(feature))
+  }
+
+  count(event: string, times = 1): void {
+    this.counts.set(event, (this.counts.get(event) ?? 0) + times)
+  }
+
+  /** Adds a line to the transcript. */
+  readonly log = (line: string): void => {
+    this.transcript.push(`${((this.clock?.monotonicMs() ?? 0) / 1000).toFixed(3).padStart(8)} ${line}`)
+  }
+
+  #enable(feature: string): boolean {
+    if (this.#without.has(feature)) return false
+    this.features.add(feature)
+    return true
+  }
+}

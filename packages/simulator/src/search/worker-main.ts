@@ -1,0 +1,31 @@
+/** The process that runs cases for worker.ts, one at a time. Its argument is the planted bug, if there is one. */
+import { letCompositeSignalsGo } from '../composite-signals.ts'
+import { PLANTED_BUGS } from '../planted/bugs.ts'
+import { plant } from '../planted/plant.ts'
+import type { Case, Result } from './case.ts'
+
+export interface Job {
+  readonly case: Case
+  /** With the transcript of a run without anomalies, and with the stacks of errors, which cost time. */
+  readonly isVerbose: boolean
+}
+
+const STACK_FRAMES_MAX = 20
+
+const bug = PLANTED_BUGS.find(({ name }) => name === process.argv[2])
+if (bug !== undefined) plant(bug)
+letCompositeSignalsGo()
+const loading = import('./run-case.ts')
+let reportedMs = 0
+
+process.on('disconnect', () => process.exit())
+process.on('message', async ({ case: one, isVerbose }: Job) => {
+  const { runCase } = await loading
+  Error.stackTraceLimit = isVerbose ? STACK_FRAMES_MAX : 0
+  const ran = await runCase(one)
+  const { user, system } = process.cpuUsage()
+  const cpuMs = (user + system) / 1000 - reportedMs
+  reportedMs += cpuMs
+  const transcript = isVerbose || ran.anomalies.length > 0 ? ran.transcript : []
+  process.send!({ ...ran, transcript, cpuMs } satisfies Result)
+})

@@ -1,0 +1,92 @@
+/**
+ * Runs cases in a child process, one at a time. A case that crashes the process or does not end is an anomaly like any other, and the next
+ * case gets a new process.
+ */
+import { type ChildProcess, execFile, fork } from 'node:child_process'
+import { deferred } from '@ottla/base/deferred.ts'
+import { REPOSITORY_ROOT } from '@ottla/base/seeds.ts'
+import { systemClock } from '@ottla/base/time/clock.ts'
+import { bareResult, type Case, isTestFile, type Result } from './case.ts'
+import type { Job } from './worker-main.ts'
+
+/** Runs create many short-lived objects. A larger young generation avoids copying most of them. */
+const NODE_FLAGS = ['--max-semi-space-size=32']
+/** In real time, and more by the simulated time with faults. Far more than a run needs on a busy machine. */
+const RUN_MS_MAX = 300_000
+const STDERR_CHARACTERS_MAX = 4_000
+const TEST_OUTPUT_BYTES_MAX = 64 * 1024 * 1024
+
+export class Worker implements Disposable {
+  readonly #plant: string | undefined
+  #child: ChildProcess | null = null
+  #stderr = ''
+
+  /** All cases run with the planted bug. */
+  constructor(plant?: string) {
+    this.#plant = plant
+  }
+
+  /** A test file runs the seeds from that of the case on, unless `isReplay` is set. */
+  run(one: Case, { isReplay = false } = {}): Promise<Result> {
+    return isTestFile(one.focus) ? runTestFile(one, isReplay) : this.#simulate({ case: one, isVerbose: isReplay })
+  }
+
+  [Symbol.dispose](): void {
+    this.#child?.kill('SIGKILL')
+    this.#child = null
+  }
+
+  async #simulate(job: Job): Promise<Result> {
+    this.#child ??= this.#start()
+    const child = this.#child
+    const startMs = systemClock.monotonicMs()
+    const { promise, resolve } = deferred<Result>()
+    const fail = (anomaly: string): void => {
+      this[Symbol.dispose]()
+      resolve(bareResult(job.case, { anomalies: [anomaly], cpuMs: systemClock.monotonicMs() - startMs }))
+    }
+    const onClose = (code: number | null): void => fail(`crash: the process exited with code ${code}\n${this.#stderr}`)
+    const timeoutMs = RUN_MS_MAX + (job.case.faultsMs ?? 0)
+    const timer = setTimeout(() => fail(`hang: the run did not end within ${timeoutMs} ms of real time`), timeoutMs)
+    child.once('message', resolve).once('close', onClose)
+    // If the process has gone, `close` reports it.
+    child.send(job, () => undefined)
+    const result = await promise
+    clearTimeout(timer)
+    child.off('message', resolve).off('close', onClose)
+    return result
+  }
+
+  #start(): ChildProcess {
+    const args = this.#plant === undefined ? [] : [this.#plant]
+    const child = fork(new URL('worker-main.ts', import.meta.url), args, {
+      execArgv: NODE_FLAGS,
+      stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
+    })
+    this.#stderr = ''
+    child.stderr!.setEncoding('utf8').on('data', (text: string) => {
+      this.#stderr = (this.#stderr + text).slice(-STDERR_CHARACTERS_MAX)
+    })
+    child.once('close', () => {
+      if (this.#child === child) this.#child = null
+    })
+    return child
+  }
+}
+
+function runTestFile(one: Case, isReplay: boolean): Promise<Result> {
+  const startMs = systemClock.monotonicMs()
+  // A test runner that finds NODE_TEST_CONTEXT reports to its parent's runner instead of its output.
+  const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
+  const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
+  const args = ['--test', '--test-isolation=none', '--test-reporter=spec', one.focus]
+  const options = { cwd: REPOSITORY_ROOT, env, timeout: RUN_MS_MAX, maxBuffer: TEST_OUTPUT_BYTES_MAX }
+  const { promise, resolve } = deferred<Result>()
+  execFile(process.execPath, args, options, (error, stdout, stderr) => {
+    const failures = stdout.split(' failing tests:')[1] ?? `${error?.message}\n${stderr}`
+    const seed = Number(/TEST_SEED=(\d+)/.exec(failures)?.[1] ?? one.seed)
+    const anomalies = error === null ? [] : [`test failed: ${failures.trim()}`]
+    resolve(bareResult({ ...one, seed }, { anomalies, cpuMs: systemClock.monotonicMs() - startMs }))
+  })
+  return promise
+}

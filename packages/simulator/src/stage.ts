@@ -1,0 +1,62 @@
+/** What the loads of a run share: the cluster, its clients, and the functions through which workloads observe and control it. */
+import type { Client } from '@ottla/client/client.ts'
+import type { Cast } from './cast.ts'
+import type { SimulatedCluster } from './cluster.ts'
+import { committedLog } from './final-checks.ts'
+import type { Rest } from './rest.ts'
+import type { Trial } from './search/trial.ts'
+import type { ProduceAndRead } from './workloads/produce-and-read.ts'
+import type { Place } from './workloads/workload.ts'
+
+export interface StageParts {
+  readonly trial: Trial
+  readonly cast: Cast
+  readonly cluster: SimulatedCluster
+  readonly rest: Rest
+  readonly traffic: ProduceAndRead
+  /** Two clients that faults may hit, and one that they never do. */
+  readonly first: Client
+  readonly second: Client
+  readonly steady: Client
+  /** Since when no fault is active and every broker serves; null if that is not so. */
+  readonly calmSinceMs: () => number | null
+}
+
+export type Stage = ReturnType<typeof stageOf>
+
+/** The result is a superset of the options that most workloads take. */
+export function stageOf(parts: StageParts) {
+  const { trial, cluster, rest, first } = parts
+  const { time, network, clients } = cluster
+  return {
+    ...parts,
+    ...{ time, network, clients, seed: trial.seed, events: trial, tell: trial.log, client: first },
+    brokers: cluster.ids,
+    nowMs: (): number => time.monotonicMs(),
+    controllerId: (): number => cluster.image.controllerId,
+    leaderOf: (place: Place): number => rest.leaderOf(place),
+    inSync: (place: Place): readonly number[] => rest.inSync(place),
+    highWatermark: (place: Place): number => rest.leading(place)?.highWatermark ?? Number.POSITIVE_INFINITY,
+    committed: (place: Place) => committedLog(cluster, place),
+    isStable: (place: Place): boolean => {
+      const led = rest.leading(place)
+      return led !== undefined && led.lastStableOffset === led.highWatermark
+    },
+    /** A text that changes with the leader, its epoch, its process and its clock. */
+    leadershipOf: (place: Place): string => {
+      const id = rest.leaderOf(place)
+      if (id < 0) return 'none'
+      const { leaderEpoch } = cluster.image.topicsByName.get(place.topic)!.partitions[place.partition]!
+      return `${leaderEpoch} ${cluster.lifeOf(id)}`
+    },
+    stop: (id: number): Promise<void> => cluster.endBroker(id),
+    start: (id: number, { isDiskLost }: { isDiskLost: boolean }): Promise<void> => {
+      if (isDiskLost) cluster.replaceDisk(id)
+      return cluster.launchBroker(id)
+    },
+    cut: (left: number, right: number): (() => void) => {
+      network.cut(`broker-${left}`, `broker-${right}`)
+      return () => network.heal(`broker-${left}`, `broker-${right}`)
+    },
+  }
+}
