@@ -66,6 +66,8 @@ export interface Death {
 }
 
 const PORT = 9092
+/** Where replaced processes run. It reaches no other host. */
+const REPLACED_HOST = 'replaced'
 const BROKERS = 3
 /** Of each broker, so that a seed does the same on every machine. */
 const MEMORY_BYTES = 2 ** 31
@@ -201,6 +203,7 @@ export class SimulatedCluster implements AsyncDisposable {
     }
     life.broker.failed.catch((error) => {
       machine.logger.error('The broker has failed', { error })
+      if (life.isReplaced) machine.endLife(life)
       if (machine.life !== life) return
       this.#kill(machine)
       this.#failed.push(id)
@@ -224,7 +227,10 @@ export class SimulatedCluster implements AsyncDisposable {
         random,
         logger,
         disk,
-        network: this.network.join(host),
+        network: {
+          ...this.network.join(host),
+          connect: (options) => this.network.join(life.isReplaced ? REPLACED_HOST : host).connect(options),
+        },
         openTail: () => tail,
         // A simulated disk is too fast for the journal to be worth it, and has too little to do to fill its files.
         journalLimits: {
@@ -416,6 +422,40 @@ export class SimulatedCluster implements AsyncDisposable {
     if (isRestored) machine.restoreCopy()
     else machine.replaceDisk()
     this.#deaths.push({ id, power: true, isStarting: false })
+  }
+
+  /**
+   * An empty machine takes over the id and the address of a broker that serves. The old process keeps running, and reaches only its disk
+   * and the object store. Returns the function that kills it.
+   */
+  replaceMachine(id: number): () => void {
+    const machine = this.#machineOf(id)
+    const life = machine.life!
+    life.isReplaced = true
+    life.store.goOn()
+    life.store.interrupt('cut')
+    life.timers.goOn()
+    machine.life = null
+    this.network.cut(REPLACED_HOST)
+    this.network.crash(machine.host)
+    this.network.heal(machine.host)
+    this.replaceDisk(id)
+    return () => machine.endLife(life)
+  }
+
+  /**
+   * Takes a snapshot of the metadata store, without sessions. Returns the function that restores it while no broker runs, as
+   * `etcdutl snapshot restore --bump-revision --mark-compacted` does.
+   */
+  snapshotMetadata(): () => void {
+    const content = this.#content
+    const snapshot = [...content.entries].filter(([, { leaseEpoch }]) => leaseEpoch === null)
+    return () => {
+      content.entries.clear()
+      for (const [key, entry] of snapshot) content.entries.set(key, entry)
+      content.history.length = 0
+      content.revision++
+    }
   }
 
   /** Removes files of a broker that does not run. */

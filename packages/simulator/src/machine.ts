@@ -48,6 +48,8 @@ export interface Life {
   /** Null while the broker starts. */
   broker: Broker | null
   isStopping: boolean
+  /** Another machine has taken over the broker's id, while this process still runs. */
+  isReplaced: boolean
   readonly timers: ProcessTimers
   readonly disk: ProcessDisk
   /** The same disk for what runs in threads, which may wait for syncs. */
@@ -125,6 +127,7 @@ export class Machine {
     const life: Life = {
       broker: null,
       isStopping: false,
+      isReplaced: false,
       timers: new ProcessTimers(this.#time, {
         wallOffsetMs: () => this.wallOffsetMs,
         turnMs: this.#pace.turnMs(this.host),
@@ -144,9 +147,9 @@ export class Machine {
     if (this.life === life && life.broker !== null && !life.isStopping) this.blockingSyncs.push(path)
   }
 
-  endLife(): void {
-    const { timers, disk, threadDisk, store, objects } = this.life!
-    this.life = null
+  endLife(life = this.life!): void {
+    const { timers, disk, threadDisk, store, objects } = life
+    if (this.life === life) this.life = null
     timers.end()
     disk.end()
     threadDisk.end()
