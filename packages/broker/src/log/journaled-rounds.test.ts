@@ -143,3 +143,22 @@ test('no round waits until the journal has begun a file, if the log can sync its
   }
   assert.ok(journaled > 20)
 })
+
+test('a new leader keeps its log online when the journal flushes it on a full disk', async () => {
+  const fixture = new LogFixture()
+  const journal = await openJournal(fixture, { ownSyncsMax: 0, fileMsMax: 0 })
+  const log = await fixture.open({ journal })
+  for (const leaderEpoch of [1, 2]) {
+    fixture.append(log, { leaderEpoch })
+    await fixture.finished(log.whenSynced())
+  }
+  assert.deepEqual([log.settledOffset, log.syncedOffset], [1, 2], 'only the journal has fsynced the last batch')
+  log.leaderEpochs.assign(3, log.logEndOffset)
+  fixture.disk.capacityBytes = 0
+  journal.checkFiles()
+  await fixture.time.run(100)
+  assert.deepEqual([fixture.failures, log.settledOffset], [[], 2])
+  fixture.disk.crash()
+  const recovered = await fixture.open({ recoveryPoint: 2 })
+  assert.deepEqual([recovered.leaderEpochs.epochAt(0), recovered.leaderEpochs.epochAt(1)], [1, 2])
+})

@@ -27,6 +27,7 @@ export async function finishLog(
       writer.syncWithNextRound(snapshot, () => snapshot.close())
     }
     writer.namesChanged()
+    writer.requireLeaderEpochs()
     await writer.whenSynced()
     // A crash may bring removed snapshots back. They are still correct.
     if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))

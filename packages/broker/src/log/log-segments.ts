@@ -126,6 +126,7 @@ export class LogSegments {
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
     this.#removeLater()
     writer.namesChanged()
+    writer.requireLeaderEpochs()
   }
 
   /** A marker that was just appended aborts this transaction. Its entry becomes durable with the marker. Throws DiskError. */

@@ -13,13 +13,13 @@
  */
 import { assert } from '@ottla/base/assert.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { noteFailedSync } from './files/failed-sync-file.ts'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { JournaledRounds, RoundEnd } from './journaled-rounds.ts'
-import { LogOfflineError } from './log-errors.ts'
+import { isDiskFull, LogOfflineError } from './log-errors.ts'
 import type { LogState } from './log-state.ts'
 import type { Segment } from './segment/segment.ts'
 import type { LogSettings } from './settings.ts'
@@ -30,7 +30,6 @@ import { UnsyncedFiles } from './unsynced-files.ts'
 export const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
 /** The longest delay of a timer. A longer `flush.ms` means never. */
 const FLUSH_MS_MAX = 0x7fff_ffff
-const FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT'])
 
 export interface LogWriterOptions {
   readonly disk: Disk
@@ -108,8 +107,7 @@ export class LogWriter {
 
   /** The disk had no room. */
   get isFull(): boolean {
-    const cause = this.#state.failure?.cause
-    return cause instanceof DiskError && FULL_CODES.has(cause.code)
+    return isDiskFull(this.#state.failure?.cause)
   }
   get writtenOffset(): number {
     return this.#writtenOffset
@@ -224,6 +222,11 @@ export class LogWriter {
   /** Names in the directory have changed: the next round makes them durable. */
   namesChanged(): void {
     this.#unsynced.namesChanged()
+  }
+
+  /** Recovery will no longer scan the batches appended so far: the next round must save their leader epochs. */
+  requireLeaderEpochs(): void {
+    this.#unsynced.requireLeaderEpochs()
   }
 
   /** Writes all batches that wait for the end of the turn. Does not throw: an error is in `failure`. */

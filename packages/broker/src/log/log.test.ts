@@ -4,6 +4,7 @@ import { deferred } from '@ottla/base/deferred.ts'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
 import { type Log, LogOfflineError, type ReadLease } from './log.ts'
 import { UNWRITTEN_BYTES_MAX } from './log-writer.ts'
+import { DEFAULT_MARK_RULE } from './recovery/recovery-mark.ts'
 import { Segment } from './segment/segment.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from './testing.ts'
 
@@ -251,6 +252,33 @@ test('a segment is not ended early on a full disk, as that would take the log of
   fixture.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   log.roll()
   assert.equal(log.segmentCount, 2)
+})
+
+test('a new leader removes its last sealed segments on a full disk, and stays online', async () => {
+  const fixture = new LogFixture()
+  const log = await fixture.finished(fixture.open())
+  for (let i = 0; i < 2; i++) {
+    fixture.append(log)
+    log.roll()
+  }
+  await fixture.finished(log.whenSynced())
+  log.leaderEpochs.assign(1, log.logEndOffset)
+  fixture.disk.capacityBytes = 0
+  for (let i = 0; i < 2; i++) await fixture.finished(log.changes.removeOldest(2))
+  assert.deepEqual([log.segmentCount, log.isUsable], [1, true])
+})
+
+test('a roll, a recovery mark and a clean close fail if a full disk rejects the leader epochs', async () => {
+  for (const cause of ['roll', 'mark', 'close'] as const) {
+    const fixture = new LogFixture()
+    const marks = { ...DEFAULT_MARK_RULE, bytesMin: 1, bytesMax: 1 }
+    const log = await fixture.finished(fixture.open(cause === 'mark' ? { marks } : {}))
+    fixture.disk.failNext({ operation: 'write', path: `${DIRECTORY}/leader-epoch-checkpoint.tmp`, code: 'ENOSPC' })
+    fixture.append(log)
+    if (cause === 'roll') log.roll()
+    await fixture.finished((cause === 'close' ? log[Symbol.asyncDispose]() : log.whenSynced()).catch(() => {}))
+    assert.equal(fixture.failures.length, 1, cause)
+  }
 })
 
 test('a truncation or a close that comes while a segment is removed waits for the disk', async () => {

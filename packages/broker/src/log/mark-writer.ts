@@ -49,6 +49,7 @@ export class MarkWriter {
       producers.snapshots.pruneAfterTake((base) => segments.beginsAt(base))
     }
     writer.namesChanged()
+    writer.requireLeaderEpochs()
     active.markedBytes = active.writtenBytes
     active.markedMs = clock.monotonicMs()
     return () => writeMark(logFiles, mark)

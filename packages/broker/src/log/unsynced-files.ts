@@ -9,6 +9,7 @@ import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import { syncOrNote } from './files/failed-sync-file.ts'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
+import { isDiskFull } from './log-errors.ts'
 import type { Segment } from './segment/segment.ts'
 
 /** A file for the next round, and what to do after that round, also if it failed. */
@@ -31,6 +32,7 @@ export class UnsyncedFiles {
   #segments: Segment[] = []
   #areNamesChanged = false
   #isOwnerChanged = false
+  #areEpochsRequired = false
 
   constructor(options: UnsyncedFilesOptions) {
     this.#options = options
@@ -75,6 +77,12 @@ export class UnsyncedFiles {
   /** The directory, or the file that says which topic it belongs to, may be new. */
   ownerChanged(): void {
     this.#isOwnerChanged = true
+    this.#areNamesChanged = true
+  }
+
+  /** As `LogWriter.requireLeaderEpochs`. */
+  requireLeaderEpochs(): void {
+    this.#areEpochsRequired = true
     this.#areNamesChanged = true
   }
 
@@ -123,11 +131,26 @@ export class UnsyncedFiles {
   }
 
   async #syncNames(): Promise<void> {
-    const { syncs, directory, leaderEpochs } = this.#options
+    const { syncs, directory } = this.#options
     const areChanged = this.#areNamesChanged
     this.#areNamesChanged = false
-    const isRenamed = await leaderEpochs.save()
+    const isRenamed = await this.#saveEpochs()
     if (areChanged || isRenamed) await syncs.syncNames(directory)
+  }
+
+  /**
+   * As `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
+   * later round. Otherwise a new leader would lose an intact log to a round that the journal or retention has started.
+   */
+  async #saveEpochs(): Promise<boolean> {
+    const isRequired = this.#areEpochsRequired
+    this.#areEpochsRequired = false
+    try {
+      return await this.#options.leaderEpochs.save()
+    } catch (error) {
+      if (isRequired || !isDiskFull(error)) throw error
+      return false
+    }
   }
 
   /** A failure is noted at once: the process may be killed while the other syncs hang. */

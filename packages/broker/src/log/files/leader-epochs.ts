@@ -3,8 +3,9 @@
  * checkpoint (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
  *
  * Crash rule: every batch contains its epoch, so recovery can read the epochs of the segments that it scans from their
- * batches. Only the epochs that begin below the active segment must be durable in the file. Each round of syncing saves
- * the file. If the file is missing or damaged, recovery reads all epochs from the batches.
+ * batches. Only the epochs that begin below the active segment, a recovery mark or the end of a cleanly closed log must be
+ * durable in the file. Each round of syncing saves the file; on a full disk only those epochs can fail the round. If the file
+ * is missing or damaged, recovery reads all epochs from the batches.
  */
 import { assert } from '@ottla/base/assert.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'

@@ -2,14 +2,14 @@
  * Owns writing groups into one file of the journal. Small groups overwrite zeros that an earlier sync has made durable. Then their sync
  * changes neither the size of the file nor its blocks, and the file system has no metadata to commit.
  */
-import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+import type { DiskFile } from '@ottla/base/disk/disk.ts'
+import { isDiskFull } from '../log-errors.ts'
 import { BLOCK_BYTES } from './journal-format.ts'
 
 /** For a larger group, zeros would cost more than the commit of metadata that they save. */
 export const SMALL_GROUP_BYTES_MAX = 32 * 1024
 /** A file gets its zeros in so many parts, usually of 256 KiB. The group that is synced with a part waits longer. */
 const FILLS_OF_FILE = 64
-const FULL_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT'])
 
 export class GroupWriter {
   readonly file: DiskFile
@@ -56,8 +56,4 @@ export class GroupWriter {
       if (!isDiskFull(error)) throw error
     }
   }
-}
-
-export function isDiskFull(error: unknown): boolean {
-  return error instanceof DiskError && FULL_CODES.has(error.code)
 }

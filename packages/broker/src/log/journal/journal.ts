@@ -23,7 +23,8 @@ import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
-import { GroupWriter, isDiskFull } from './group-writer.ts'
+import { isDiskFull } from '../log-errors.ts'
+import { GroupWriter } from './group-writer.ts'
 import {
   FILES_MAX,
   type GatheredBatches,
