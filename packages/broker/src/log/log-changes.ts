@@ -243,8 +243,8 @@ export class LogChanges {
   }
 
   async #changeSegments<Result>(change: () => Promise<Result>): Promise<Result> {
-    await this.#segmentsSettled()
-    assert(this.#change === null, 'Segments are removed or replaced one after the other')
+    // Several callers may wait, so nothing is awaited between the check and the claim.
+    while (this.#change !== null) await this.#change.promise
     const ended = deferred<void>()
     this.#change = ended
     try {

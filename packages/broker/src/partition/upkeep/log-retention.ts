@@ -11,6 +11,9 @@
  *
  * Each log directory has its own checks, so that a slow disk does not hold up the others. A log that is closed, or is being
  * truncated, or has failed for another reason, is left out until the next check.
+ *
+ * A check of a tiered log may wait for the object store. These checks have a queue and a timer of their own, so that an outage
+ * of the store delays neither the retention of other logs nor DeleteRecords.
  */
 import { Counter } from '@ottla/base/counters.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
@@ -60,6 +63,14 @@ const TIERED_MESSAGES: Readonly<Record<RetentionReason, string>> = {
 /** Between two warnings that this broker has no object store. */
 const STORELESS_INTERVAL_MS = 3_600_000
 
+const QUEUES = ['local', 'tiered'] as const
+type Queue = (typeof QUEUES)[number]
+
+interface Schedule {
+  readonly initialDelayMs: number
+  readonly intervalMs: number
+}
+
 export interface RetainedPartition {
   readonly partition: Partition
   readonly directory: LogDirectory
@@ -106,9 +117,9 @@ export class LogRetention implements AsyncDisposable {
     time: new Counter(),
   }
   readonly deletedBytes = new Counter()
-  #timer: Timer | null = null
-  /** Settles when the current check has ended. The next check begins then. */
-  #checking: Promise<void> = Promise.resolve()
+  readonly #timers = new Map<Queue, Timer>()
+  /** Settles when the last check of the queue has ended. Its next check begins then. */
+  readonly #checking: Record<Queue, Promise<void>> = { local: Promise.resolve(), tiered: Promise.resolve() }
   #isStopped = false
   /** The logs whose warning about a timestamp in the future was written, with the first offset of the segment. */
   readonly #told = new WeakMap<Partition, number>()
@@ -120,12 +131,16 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /** Checks all logs after the initial delay, and again each interval after a check has ended. */
-  start(schedule: { initialDelayMs: number; intervalMs: number }): void {
-    const { initialDelayMs, intervalMs } = schedule
-    this.#timer = this.#options.timers.after(initialDelayMs, async () => {
-      await this.check(this.#options.held())
-      if (!this.#isStopped) this.start({ initialDelayMs: intervalMs, intervalMs })
+  start(schedule: Schedule): void {
+    for (const queue of QUEUES) this.#schedule(queue, schedule)
+  }
+
+  #schedule(queue: Queue, { initialDelayMs, intervalMs }: Schedule): void {
+    const timer = this.#options.timers.after(initialDelayMs, async () => {
+      await this.check(Array.from(this.#options.held()).filter((one) => queueOf(one) === queue))
+      if (!this.#isStopped) this.#schedule(queue, { initialDelayMs: intervalMs, intervalMs })
     })
+    this.#timers.set(queue, timer)
   }
 
   /**
@@ -190,14 +205,15 @@ export class LogRetention implements AsyncDisposable {
   /** The other rules wait for the regular check. */
   #removeBelow(moves: readonly Move[]): Promise<void> {
     const last = new Map(moves.map((move) => [move.partition, move]))
-    return this.#enqueue(Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset })))
+    const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset }))
+    return this.#enqueue('local', checks)
   }
 
   /** Deletes what these logs no longer keep; never rejects. */
-  check(held: Iterable<RetainedPartition>): Promise<void> {
+  async check(held: Iterable<RetainedPartition>): Promise<void> {
     const all = Array.from(held, (one) => ({ ...one, belowOffset: null }))
     this.#tellStoreless(all.filter(isStoreless))
-    return this.#enqueue(all)
+    await Promise.all(Array.from(Map.groupBy(all, queueOf), ([queue, checks]) => this.#enqueue(queue, checks)))
   }
 
   #tellStoreless([first, ...more]: readonly Check[]): void {
@@ -214,13 +230,14 @@ export class LogRetention implements AsyncDisposable {
   /** Resolves when the last deletion has ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopped = true
-    this.#timer?.cancel()
-    await this.#checking
+    for (const timer of this.#timers.values()) timer.cancel()
+    await Promise.all(Object.values(this.#checking))
   }
 
-  #enqueue(checks: readonly Check[]): Promise<void> {
-    this.#checking = this.#checking.then(() => this.#check(checks)).catch((error) => this.#failed(error))
-    return this.#checking
+  #enqueue(queue: Queue, checks: readonly Check[]): Promise<void> {
+    const ended = this.#checking[queue].then(() => this.#check(checks)).catch((error) => this.#failed(error))
+    this.#checking[queue] = ended
+    return ended
   }
 
   async #check(checks: readonly Check[]): Promise<void> {
@@ -395,6 +412,10 @@ export class LogRetention implements AsyncDisposable {
       { error },
     )
   }
+}
+
+function queueOf({ partition }: RetainedPartition): Queue {
+  return partition.isTiered ? 'tiered' : 'local'
 }
 
 /** `remote.log.storage.system.enable` is missing on this broker. */
