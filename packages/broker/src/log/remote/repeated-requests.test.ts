@@ -44,16 +44,28 @@ describe('RepeatedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('while the store is unavailable, the last of three requests decides', async () => {
+  test('a request succeeds soon after an outage that has swallowed several hedged requests', async () => {
+    const { time, sent, run, outcomes } = world()
+    run()
+    await time.run(6_000)
+    const swallowed = sent.length
+    await time.run(1_100)
+    assert.deepEqual([swallowed, sent.length], [3, 4])
+    sent[3]!.resolve('answer')
+    await time.settle()
+    assert.deepEqual(outcomes, ['answer'])
+  })
+
+  test('while the store is unavailable, five requests are sent at most, and the second failure is final', async () => {
     const { time, sent, run, fail, outcomes } = world()
     run()
     await time.run(60_000)
-    assert.equal(sent.length, 3)
+    assert.equal(sent.length, 5)
     await fail(1, 'unavailable')
-    await fail(0, 'unavailable')
     assert.deepEqual(outcomes, [])
     await fail(2, 'unavailable')
     assert.deepEqual(outcomes, ['unavailable 2'])
+    assert.ok(sent.every(({ signal }) => signal.aborted))
   })
 
   test('an error that tells something about the object is an answer', async () => {

@@ -10,7 +10,10 @@ import { hasFailed } from '@ottla/base/objects/object-store.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 
-const REQUESTS_MAX = 3
+/** The intervals double. So the last request follows the first after 15 s or more, and a short outage does not swallow them all. */
+const REQUESTS_MAX = 5
+/** After so many failures the caller gets the error, and does not wait for the timeouts of requests that hang. */
+const FAILURES_MAX = 2
 /** How many times as long as usual a request may take before the next one is sent. */
 const PATIENCE = 4
 const PATIENCE_MS_MIN = 1_000
@@ -34,7 +37,7 @@ export class RepeatedRequests {
 
   /**
    * The first answer. `send` ends its request if the signal aborts. Rejects with the first error that tells something about the object, or
-   * with the last one if the store is unavailable.
+   * if the store is unavailable, when no request is left or `FAILURES_MAX` have failed.
    */
   async run<T>(bytes: number, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, timers } = this.#options
@@ -42,14 +45,13 @@ export class RepeatedRequests {
     const patienceMs = this.#patienceMs + bytes / BYTES_PER_MS
     const end = new AbortController()
     const answered = deferred<T>()
-    const requests = { begun: 0, running: 0, next: null as Timer | null }
+    const requests = { begun: 0, failed: 0, next: null as Timer | null }
     const begin = (): void => {
-      requests.begun++
-      requests.running++
-      requests.next = requests.begun < REQUESTS_MAX ? timers.after(patienceMs, begin) : null
+      const delayMs = patienceMs * 2 ** requests.begun++
+      requests.next = requests.begun < REQUESTS_MAX ? timers.after(delayMs, begin) : null
       send(end.signal).then(answered.resolve, (error: Error) => {
-        requests.running--
-        if (requests.running === 0 || !hasFailed(error, 'unavailable')) answered.reject(error)
+        const isLast = ++requests.failed >= Math.min(requests.begun, FAILURES_MAX)
+        if (isLast || !hasFailed(error, 'unavailable')) answered.reject(error)
       })
     }
     begin()

@@ -18,6 +18,8 @@ import { RepeatedRequests, type RepeatedRequestsOptions } from './repeated-reque
 const REQUEST_TIMEOUT_MS = 30_000
 /** For large objects: the rate at which an upload must go on, after the time that each request has. */
 const PUT_BYTES_PER_MS_MIN = 250
+/** A read of a whole object, such as a manifest, names a limit far above its size. That limit must not delay its hedged request. */
+const READ_BYTES_EXPECTED_MAX = 4 * 1024 * 1024
 
 interface Limits {
   readonly timeoutMs: number
@@ -30,12 +32,14 @@ export class TimedStore implements AsyncDisposable {
   readonly #store: ObjectStore
   readonly #timers: Timers
   readonly #reads: RepeatedRequests
+  readonly #lists: RepeatedRequests
   readonly #ending = new AbortController()
 
   constructor(store: ObjectStore, options: RepeatedRequestsOptions) {
     this.#store = store
     this.#timers = options.timers
     this.#reads = new RepeatedRequests(options)
+    this.#lists = new RepeatedRequests(options)
   }
 
   /** The broker stops, so requests fail that nobody will try again. */
@@ -50,7 +54,8 @@ export class TimedStore implements AsyncDisposable {
 
   get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
     const read = (signal: AbortSignal): Promise<ObjectPart> => this.#store.get(key, { ...range, signal })
-    return this.#reads.run(range.bytesMax, (signal) => this.#within({ ...LIMITS, signal }, read))
+    const bytes = Math.min(range.bytesMax, READ_BYTES_EXPECTED_MAX)
+    return this.#reads.run(bytes, (signal) => this.#within({ ...LIMITS, signal }, read))
   }
 
   delete(keys: readonly string[]): Promise<void> {
@@ -58,7 +63,7 @@ export class TimedStore implements AsyncDisposable {
   }
 
   list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
-    return this.#within(LIMITS, () => this.#store.list(prefix, options))
+    return this.#lists.run(0, (signal) => this.#within({ ...LIMITS, signal }, () => this.#store.list(prefix, options)))
   }
 
   removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {

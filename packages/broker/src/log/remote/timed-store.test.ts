@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
+import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
+import { bytesSource } from '@ottla/base/objects/object-store.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { TimedStore } from './timed-store.ts'
+
+/** A store with one object, which never answers the first request of this kind. */
+async function storeThatDrops(operation: 'get' | 'list') {
+  const time = new FakeTime()
+  const objects = new MemoryObjectStore({ clock: time })
+  await objects.put('manifest', bytesSource(Buffer.from('content')))
+  const original = objects[operation]
+  objects[operation] = () => {
+    Object.assign(objects, { [operation]: original })
+    return deferred<never>().promise
+  }
+  return { time, store: new TimedStore(objects, { clock: time, timers: time }) }
+}
+
+test('an unanswered read of a whole object is hedged, however large its limit is', async () => {
+  const { time, store } = await storeThatDrops('get')
+  const { content } = await time.until(store.get('manifest', { position: 0, bytesMax: 2 ** 29 }))
+  assert.equal(content.toString(), 'content')
+  assert.ok(time.monotonicMs() < 2_000)
+})
+
+test('an unanswered listing is hedged', async () => {
+  const { time, store } = await storeThatDrops('list')
+  assert.equal((await time.until(store.list(''))).length, 1)
+  assert.ok(time.monotonicMs() < 2_000)
+})
