@@ -127,6 +127,8 @@ export class QueueMember {
         this.#assigned,
         (partition) => client.metadata.leader(topic, partition)?.leaderId ?? -1,
       )
+      // No fetch fails for a partition without a leader, so nothing else would discover its next one.
+      if (byLeader.has(-1)) await client.metadata.refresh({ signal }).catch(() => undefined)
       for (const nodeId of new Set([...byLeader.keys(), ...this.#sessions.keys()])) {
         if (nodeId < 0 || signal.aborted) continue
         const isHeard = await this.#fetch({ client, lane, nodeId }, byLeader.get(nodeId) ?? [])
