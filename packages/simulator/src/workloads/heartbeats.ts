@@ -119,6 +119,8 @@ class Member {
   /** By its topic's id and number, with the time at which it is given up where it is to be. */
   readonly #owned = new Map<string, number>()
   #epoch = JOIN_EPOCH
+  /** The member epoch at the last leave request that failed. A rejoin that returns this epoch has not replaced the leave in the log. */
+  #epochAtFailedLeave: number | null = null
 
   constructor(options: MemberOptions) {
     this.#options = options
@@ -136,8 +138,10 @@ class Member {
     ownership.left(host)
     this.#owned.clear()
     if (this.#epoch === JOIN_EPOCH) return
+    const epoch = this.#epoch
     this.#epoch = JOIN_EPOCH
-    await this.#ask(LEAVE_EPOCH).catch(() => undefined)
+    const answer = await this.#ask(LEAVE_EPOCH).catch(() => null)
+    if (answer === null) this.#epochAtFailedLeave = epoch
   }
 
   /** False where it has to ask again. */
@@ -168,13 +172,14 @@ class Member {
       }
     }
     for (const partition of assigned) this.#owned.set(partition, Number.POSITIVE_INFINITY)
-    ownership.told(host, assigned, { sentMs, nowMs: nowMs() })
+    const isLeaveInDoubt = memberEpoch === this.#epochAtFailedLeave
+    ownership.told(host, assigned, { sentMs, nowMs: nowMs(), coordinatorId: this.#coordinator.nodeId!, isLeaveInDoubt })
   }
 
   #isOut(error: string): void {
     const { nowMs, ownership, host, tell } = this.#options
     tell(`${host} is thrown out of group ${groupOf(this.#options)}: ${error}`)
-    ownership.thrownOut(host, { error, nowMs: nowMs() })
+    ownership.thrownOut(host, { error, nowMs: nowMs(), coordinatorId: this.#coordinator.nodeId! })
     this.#owned.clear()
     this.#epoch = JOIN_EPOCH
   }
