@@ -1,4 +1,4 @@
-/** Records anew what Kafka's authorizer answers: `scripts/node26 interop/authorizer/record.ts`. Needs Java and, the first time, Maven. */
+/** Records anew what Kafka's authorizer answers: `npm run interop -- authorizer-record`. Needs Java and, the first time, Maven. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { kafkaJars } from '../apache-kafka.ts'

@@ -3,8 +3,8 @@
  * acks=all is missing, that no record of an idempotent producer is there twice, and that there are no gaps between
  * offsets.
  *
- * Usage: scripts/crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
- *                       [--set NAME=VALUE …] [--keep]
+ * Usage: npm run interop -- crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
+ *                                 [--set NAME=VALUE …] [--keep]
  * The exit code is 0 if every promise held. Each producer writes to --partitions, and each broker runs for --up-ms at most. For a journal
  * on any disk give it many partitions, and some seconds, in which its files fill up. With --power each kill also loses what was not synced, which
  * needs a C compiler. With --keep the data directory stays.

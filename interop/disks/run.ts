@@ -1,5 +1,5 @@
 /**
- * A broker whose disk is in trouble: `scripts/node26 interop/disks/run.ts [NAME…] [--transcript FILE]`. In each part,
+ * A broker whose disk is in trouble: `npm run interop -- disks [NAME…] [--transcript FILE]`. In each part,
  * clients must get an error, no acknowledged record may be lost, other partitions must be served, and the broker must
  * recover by itself. See interop/README.md.
  */

@@ -1,5 +1,5 @@
 /**
- * Load of a large cluster on a real etcd, by hand: `scripts/node26 interop/etcd/scale.ts [--brokers 20] [--partitions
+ * Load of a large cluster on a real etcd, by hand: `npm run interop -- etcd-scale [--brokers 20] [--partitions
  * 10000] [--heavy 2000]`. The brokers are complete, but run in this one process, with logs in memory and one connection
  * to etcd each. They share one core, so their figures are worse than on separate machines. Prints a table.
  */

@@ -1,5 +1,5 @@
 /**
- * The client under faults, by hand: `scripts/node26 interop/faults/run.ts [ottla|kafka] [--minutes 10] [--seed N]`. Producers and members
+ * The client under faults, by hand: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and members
  * of a group work all the time, while brokers are killed and stopped, partitions move, connections are slow or cut in the middle of a
  * request or reply, members come and go, and handlers fail. Fails if an acknowledged record is lost or stored twice, a key is out of
  * order, a record comes again without a reason, nothing moves for too long, or something keeps the process alive in the end.

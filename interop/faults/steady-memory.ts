@@ -1,5 +1,5 @@
 /**
- * The client's memory over many records, by hand: `scripts/node26 --expose-gc interop/faults/steady-memory.ts [RECORDS [CODEC]]`, 10,000,000
+ * The client's memory over many records, by hand: `npm run interop -- faults-memory [RECORDS [CODEC]]`, 10,000,000
  * without compression when left out. One process writes and reads records of 100 bytes at the same time. Fails if what is in use after a
  * collection grows.
  */

@@ -1,5 +1,5 @@
 /**
- * Runs other people's clients against a broker of ours: `scripts/node26 interop/foreign/run.ts [NAME…]
+ * Runs other people's clients against a broker of ours: `npm run interop -- foreign [NAME…]
  * [--transcript FILE]`. A NAME chooses the clients that have it in their names. See interop/README.md for what each needs.
  */
 import assert from 'node:assert/strict'

@@ -1,5 +1,5 @@
 /**
- * Groups of all foreign clients with all their assignors, for a long time: `scripts/node26 interop/groups/long.ts
+ * Groups of all foreign clients with all their assignors, for a long time: `npm run interop -- groups-long
  * [SECONDS] [NAME]` (default 600). In the first half of the time, each group goes through its life (life.ts) again and
  * again. In the second half, the last group of each kind gets records and must not rebalance. Members send heartbeats
  * and ask for metadata five times a second, which is 15 times as often as by default. So ten minutes by default take 40

@@ -1,5 +1,5 @@
 /**
- * Tries every client with every protocol and assignor: `scripts/node26 interop/groups/matrix.ts [NAME…]`. Only rows
+ * Tries every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Only rows
  * whose names contain a NAME run. In each row, twenty members share a hundred partitions, a group goes through its life
  * under load (life.ts), and a group with a pattern follows topics that are created and deleted (pattern-life.ts).
  * Prints the rounds of each change as a Markdown table. The exit code is 1 if something failed. Needs `java` with

@@ -1,6 +1,6 @@
 /**
- * Shows from which offset @platformatic/kafka reads partitions that it takes over: `scripts/node26
- * interop/groups/takeover.ts [ottla|kafka] [consumer|classic] [LIVES]`. Its groups go through their lives (life.ts)
+ * Shows from which offset @platformatic/kafka reads partitions that it takes over: `npm run interop --
+ * groups-takeover [ottla|kafka] [consumer|classic] [LIVES]`. Its groups go through their lives (life.ts)
  * behind a relay. If a member receives a record that it must not receive, the program prints all frames between this
  * member and the broker about the partition, and ends with exit code 1. Needs `java` and Kafka's jars for Apache Kafka.
  */

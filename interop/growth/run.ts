@@ -3,7 +3,7 @@
  * librdkafka and Ottla's client produce with acks=all and read the records. Prints the time of each step, whether the
  * throttle held, and how even the brokers are. Fails if a client met an error or a record is missing.
  *
- * scripts/node26 interop/growth/run.ts [--megabytes 120] [--throttle 8MB]
+ * npm run interop -- growth [--megabytes 120] [--throttle 8MB]
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'

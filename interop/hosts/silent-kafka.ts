@@ -1,6 +1,6 @@
 /**
  * How long librdkafka and kafkajs wait for a leader of Apache Kafka that says nothing any more, for comparison with
- * run.ts: `scripts/node26 interop/hosts/silent-kafka.ts`. Three of its brokers on this machine, the first of them also the
+ * run.ts: `npm run interop -- hosts-kafka`. Three of its brokers on this machine, the first of them also the
  * controller; the second leads, and stands still for longer than a client waits. Needs java, and mvn once.
  */
 import { systemClock } from '@ottla/base/time/clock.ts'

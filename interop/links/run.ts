@@ -1,5 +1,5 @@
 /**
- * Moves a cluster that is at work: `scripts/node26 interop/links/run.ts [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with
+ * Moves a cluster that is at work: `npm run interop -- links [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with
  * `ottla` another cluster of Ottla. With `kills` brokers end by `kill -9` every few seconds, in both clusters if both are Ottla's.
  * Topics with all kinds of records are mirrored under load while groups of several clients read them.
  * Then the mirrors are promoted, and producers and groups continue at the new cluster.

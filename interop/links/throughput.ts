@@ -1,5 +1,5 @@
 /**
- * How fast a link copies: `scripts/node26 interop/links/throughput.ts [GB] [CLASSPATH]`. The source is Apache Kafka with records of
+ * How fast a link copies: `npm run interop -- links-throughput [GB] [CLASSPATH]`. The source is Apache Kafka with records of
  * 1 KB in 8 partitions. The same data are read by a consumer, copied by a link, and, if CLASSPATH has its classes, by MirrorMaker 2
  * to another broker of Ottla. At last the link rests, without new records.
  */

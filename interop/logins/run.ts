@@ -1,5 +1,5 @@
 /**
- * Lets each client log in with each mechanism that it knows, with and without TLS: `scripts/node26 interop/logins/run.ts [NAME…]`. Only
+ * Lets each client log in with each mechanism that it knows, with and without TLS: `npm run interop -- logins [NAME…]`. Only
  * trials whose names contain a NAME run. Prints a Markdown table. The exit code is 1 if something was not as it should be, or if a client
  * told its error later than a second after the broker had refused it.
  */

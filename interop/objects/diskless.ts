@@ -4,7 +4,7 @@
  * throughput, the requests to the store and the bytes between the brokers. Then all brokers are killed, and two of three lose their disks.
  * At last each acknowledged record must be there.
  *
- *   scripts/node26 interop/objects/diskless.ts [--seconds 60] [--partitions 12] [--megabytes 500]
+ *   npm run interop -- diskless [--seconds 60] [--partitions 12] [--megabytes 500]
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'

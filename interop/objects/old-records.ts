@@ -3,7 +3,7 @@
  * about 1 GB each. Then a consumer reads all of it in order and checks each byte, while a producer goes on. At last one broker loses its
  * disk, comes back without it, and serves everything alone.
  *
- *   scripts/node26 interop/objects/old-records.ts [--gigabytes 10] [--local-megabytes 1000]
+ *   npm run interop -- tiered [--gigabytes 10] [--local-megabytes 1000]
  *
  * It needs half as much room again on the disk of the temporary files.
  */

@@ -1,6 +1,6 @@
 /**
  * Runs the tests that each object store must pass on a bucket of a real server: versitygw, which keeps the objects in a directory. It is built
- * with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Run this file with `scripts/node26 --test`.
+ * with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Usage: `npm run interop -- s3`.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

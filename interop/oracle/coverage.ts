@@ -1,5 +1,5 @@
 /**
- * Tells how far the scenarios cover the rules in rules.md. `scripts/node26 interop/oracle/coverage.ts` prints the numbers for each API,
+ * Tells how far the scenarios cover the rules in rules.md. `npm run interop -- oracle-coverage` prints the numbers for each API,
  * and the rules without a scenario.
  */
 import { readFileSync } from 'node:fs'

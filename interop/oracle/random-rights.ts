@@ -1,6 +1,6 @@
 /**
- * Asks Apache Kafka and Ottla the same as clients with random rights, and prints where they answer differently: `scripts/node26
- * interop/oracle/random-rights.ts [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios of
+ * Asks Apache Kafka and Ottla the same as clients with random rights, and prints where they answer differently: `npm run interop --
+ * oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios of
  * scenarios/rights.ts take away one right after the other; this finds what several together change.
  */
 import { parseArgs } from 'node:util'

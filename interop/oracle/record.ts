@@ -1,5 +1,5 @@
 /**
- * Records anew what Apache Kafka answers: `scripts/node26 interop/oracle/record.ts [--new] [API …]`. Without names the
+ * Records anew what Apache Kafka answers: `npm run interop -- oracle-record [--new] [API …]`. Without names the
  * scenarios of all APIs are recorded; with --new only those that have no recording from this version of Kafka yet.
  * Needs Java and, the first time, Maven; see kafka.ts.
  */

@@ -1,5 +1,5 @@
 /**
- * A queue under fire: `scripts/node26 interop/queues/fire.ts [--seconds 90] [--seed N]`. 50 consumers of a share group work on
+ * A queue under fire: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 consumers of a share group work on
  * three partitions, to which records are written all the time. The consumers accept, release and reject, hang for longer than a lock lasts,
  * lose their connections and are killed; three brokers are killed and come back. Then everything heals. Fails if a record is lost,
  * finished twice, delivered again after it was finished, or with two consumers at a time, or if the queue does not become empty.

@@ -1,7 +1,7 @@
 /**
  * Job queues side by side: a share group of Ottla and of Apache Kafka, and RabbitMQ's classic and quorum queues.
  *
- *   scripts/node26 interop/queues/run.ts [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
+ *   npm run interop -- queues-compare [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
  *
  * For each number of workers there is a new queue. All jobs are added, and then worked on. Each worker has one job at a time, does nothing
  * with it, and acknowledges it. Workers and producer are one process of Node. A run fails if a job is done twice or not at all.

@@ -3,7 +3,7 @@
  * another client notices that writes a record every 10 ms with acks=all and reads it. Exits with 1 if the rate is more than a tenth
  * away from the quota. In the first minute it is: as in Kafka, ten seconds' worth may come at once.
  *
- * scripts/node26 interop/quotas/run.ts [--seconds 120]
+ * npm run interop -- quotas [--seconds 120]
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'

@@ -1,5 +1,5 @@
 /**
- * A cluster that becomes a secured one, by hand: `scripts/node26 interop/secured/become.ts`. At first its brokers speak to each other
+ * A cluster that becomes a secured one, by hand: `npm run interop -- secured-migration`. At first its brokers speak to each other
  * without TLS and a login, and nothing controls access. Then, broker by broker, access control is switched on, and the brokers change
  * to a listener with both. Clients write and read all the time, and each broker makes a topic after each restart of another one.
  */

@@ -1,5 +1,5 @@
 /**
- * A secured cluster under faults, by hand: `scripts/node26 interop/secured/run.ts`. Clients write to and read it all the time,
+ * A secured cluster under faults, by hand: `npm run interop -- secured`. Clients write to and read it all the time,
  * while its brokers are killed and restarted, and while all certificates are exchanged for those of another authority. Prints the
  * longest time without an acknowledgement for each step. Fails if an acknowledged record is lost, doubled or reordered.
  */

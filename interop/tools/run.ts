@@ -1,5 +1,5 @@
 /**
- * Runs Apache Kafka's own tools against an Ottla broker: `scripts/node26 interop/tools/run.ts [NAME…] [--transcript
+ * Runs Apache Kafka's own tools against an Ottla broker: `npm run interop -- tools [NAME…] [--transcript
  * FILE]`. Only checks whose names contain a NAME run. interop/README.md says what it needs.
  */
 import { parseArgs } from 'node:util'

@@ -1,5 +1,5 @@
 /**
- * Runs transactions of other people's clients: `scripts/node26 interop/transactions/run.ts [NAME…] [--transcript FILE]`.
+ * Runs transactions of other people's clients: `npm run interop -- transactions [NAME…] [--transcript FILE]`.
  * A NAME chooses the parts that have it in their names. See interop/README.md for what each needs.
  */
 import { parseArgs } from 'node:util'

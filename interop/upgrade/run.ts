@@ -1,5 +1,5 @@
 /**
- * Clusters of two versions, by hand: `scripts/node26 interop/upgrade/run.ts REVISION`. Installs that revision in a
+ * Clusters of two versions, by hand: `npm run interop -- upgrade REVISION`. Installs that revision in a
  * temporary directory, and runs three of its brokers on one etcd under load. First all brokers are upgraded to this
  * version and downgraded again. Then they are upgraded again, the metadata level is raised, and a broker of the old
  * revision must be refused.

@@ -1,0 +1,263 @@
+/** The test programs in interop/ that `npm test` does not run. interop.ts lists and runs them, and its test checks that none is missing. */
+
+export interface InteropProgram {
+  readonly name: string
+  /** The entry point, relative to interop/. */
+  readonly path: string
+  /** Options for Node. */
+  readonly nodeFlags?: readonly string[]
+  readonly usage?: string
+  readonly summary: string
+  /** What must be installed or granted besides `npm install`. */
+  readonly needs: readonly string[]
+  /** With the default arguments. Omitted where it has not been measured. */
+  readonly duration?: string
+}
+
+/** Maven downloads the jars of Apache Kafka once. */
+const KAFKA = 'Java, Maven'
+const LIBRDKAFKA = 'python3-confluent-kafka'
+const VENV = 'python3-venv'
+const PARTS = '[NAME…] [--transcript FILE]'
+
+export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
+  {
+    name: 'authorizer-record',
+    path: 'authorizer/record.ts',
+    summary: 'Records the decisions of Kafka’s authorizer for random ACLs',
+    needs: [KAFKA],
+  },
+  {
+    name: 'crash',
+    path: 'crash/main.ts',
+    usage:
+      '[--kills 200] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power] [--set NAME=VALUE] [--keep]',
+    summary: 'Kills a broker under load, and checks every acknowledged record',
+    needs: [LIBRDKAFKA, 'a C compiler for --power'],
+  },
+  {
+    name: 'diskless',
+    path: 'objects/diskless.ts',
+    usage: '[--seconds 60] [--partitions 12] [--megabytes 500]',
+    summary: 'Latency, throughput and cost of a diskless topic, then kills and lost disks',
+    needs: ['root', 'iproute2', 'iptables', 'etcd'],
+  },
+  {
+    name: 'disks',
+    path: 'disks/run.ts',
+    usage: PARTS,
+    summary: 'A broker with a read-only disk, a slow disk, or too many open files',
+    needs: ['prlimit', 'root for the read-only part'],
+    duration: '1 min',
+  },
+  {
+    name: 'etcd-scale',
+    path: 'etcd/scale.ts',
+    usage: '[--brokers 20] [--partitions 10000] [--heavy 2000]',
+    summary: 'The load that a large cluster puts on etcd',
+    needs: ['etcd'],
+  },
+  {
+    name: 'faults',
+    path: 'faults/run.ts',
+    usage: '[ottla|kafka] [--minutes 10] [--seed N]',
+    summary: 'The client while brokers, connections and group members fail',
+    needs: [`${KAFKA} for kafka`],
+    duration: '10 min',
+  },
+  {
+    name: 'faults-memory',
+    path: 'faults/steady-memory.ts',
+    nodeFlags: ['--expose-gc'],
+    usage: '[RECORDS [CODEC]]',
+    summary: 'The client’s memory stays flat over 10,000,000 records',
+    needs: [],
+  },
+  {
+    name: 'foreign',
+    path: 'foreign/run.ts',
+    usage: PARTS,
+    summary: 'Clients in Java, Go, Rust, Python and JavaScript produce and consume',
+    needs: ['each client’s toolchain'],
+    duration: 'minutes for the first build',
+  },
+  {
+    name: 'groups',
+    path: 'groups/matrix.ts',
+    usage: '[NAME…]',
+    summary: 'Consumer groups with every client, protocol and assignor',
+    needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
+  },
+  {
+    name: 'groups-idle',
+    path: 'groups/idle.ts',
+    usage: '[SECONDS]',
+    summary: 'Idle groups of all clients never rebalance',
+    needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
+    duration: '10 min',
+  },
+  {
+    name: 'groups-long',
+    path: 'groups/long.ts',
+    usage: '[SECONDS] [NAME]',
+    summary: 'Groups of all clients with changing members, then at rest',
+    needs: ['kcat', LIBRDKAFKA],
+    duration: '10 min',
+  },
+  {
+    name: 'groups-takeover',
+    path: 'groups/takeover.ts',
+    usage: '[ottla|kafka] [consumer|classic] [LIVES]',
+    summary: 'Where @platformatic/kafka resumes a partition that it takes over',
+    needs: [`${KAFKA} for kafka`],
+  },
+  {
+    name: 'growth',
+    path: 'growth/run.ts',
+    usage: '[--megabytes 120] [--throttle 8MB]',
+    summary: 'A cluster grows from two brokers to four and shrinks to three, under load',
+    needs: ['etcd', LIBRDKAFKA],
+  },
+  {
+    name: 'hosts',
+    path: 'hosts/run.ts',
+    usage: '[--verbose] [SCENARIO…]',
+    summary: 'Host and network failures of a cluster in network namespaces',
+    needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
+    duration: '30 to 60 s per scenario',
+  },
+  {
+    name: 'hosts-kafka',
+    path: 'hosts/silent-kafka.ts',
+    summary: 'How long clients wait for an unresponsive leader of Apache Kafka',
+    needs: [KAFKA, LIBRDKAFKA],
+  },
+  {
+    name: 'links',
+    path: 'links/run.ts',
+    usage: '[SECONDS] [ottla] [kills]',
+    summary: 'Migrates a cluster under load through a link, and promotes the mirrors',
+    needs: [KAFKA, LIBRDKAFKA, VENV],
+  },
+  {
+    name: 'links-throughput',
+    path: 'links/throughput.ts',
+    usage: '[GB] [CLASSPATH]',
+    summary: 'The throughput of a link, compared with a consumer and MirrorMaker 2',
+    needs: [KAFKA],
+  },
+  {
+    name: 'logins',
+    path: 'logins/run.ts',
+    usage: '[NAME…]',
+    summary: 'Every client authenticates with every SASL mechanism, with and without TLS',
+    needs: ['openssl', 'each client’s toolchain'],
+  },
+  {
+    name: 'oracle-acls',
+    path: 'oracle/random-rights.ts',
+    usage: '[--seed N] [--rounds N]',
+    summary: 'Compares the responses of Kafka and Ottla under random ACLs',
+    needs: [KAFKA],
+  },
+  {
+    name: 'oracle-coverage',
+    path: 'oracle/coverage.ts',
+    summary: 'Lists the rules of Kafka that no oracle scenario covers',
+    needs: [],
+    duration: 'seconds',
+  },
+  {
+    name: 'oracle-record',
+    path: 'oracle/record.ts',
+    usage: '[--new] [API…]',
+    summary: 'Records Apache Kafka’s responses for the oracle tests',
+    needs: [KAFKA],
+  },
+  {
+    name: 'queues-compare',
+    path: 'queues/run.ts',
+    usage: '[--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME…]',
+    summary: 'The throughput of share groups on Ottla and Kafka, and of RabbitMQ',
+    needs: [KAFKA, 'rabbitmq-server'],
+  },
+  {
+    name: 'queues-kills',
+    path: 'queues/fire.ts',
+    usage: '[--seconds 90] [--seed N]',
+    summary: 'A share group while its consumers and brokers are killed',
+    needs: [],
+    duration: '2 min',
+  },
+  {
+    name: 'quotas',
+    path: 'quotas/run.ts',
+    usage: '[--seconds 120]',
+    summary: 'A producer is throttled to its quota, and another client is not affected',
+    needs: [LIBRDKAFKA],
+    duration: '4 min',
+  },
+  {
+    name: 's3',
+    path: 'objects/run.ts',
+    nodeFlags: ['--test'],
+    summary: 'The object store tests and a tiered topic on a real S3 server',
+    needs: ['versitygw'],
+  },
+  {
+    name: 'schemas',
+    path: 'schemas/run.ts',
+    usage: '[--record] [NAME…]',
+    summary: 'Exchanges Avro, JSON and Protobuf records with Confluent’s serializers',
+    needs: [VENV, 'PyPI and npm'],
+  },
+  {
+    name: 'secured',
+    path: 'secured/run.ts',
+    summary: 'A cluster with TLS, SASL and ACLs during kills and a change of the CA',
+    needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
+    duration: '2 to 4 min',
+  },
+  {
+    name: 'secured-migration',
+    path: 'secured/become.ts',
+    summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
+    needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
+  },
+  {
+    name: 'tiered',
+    path: 'objects/old-records.ts',
+    usage: '[--gigabytes 10] [--local-megabytes 1000]',
+    summary: 'Writes and verifies a tiered topic of ten times the local retention, then loses a disk',
+    needs: ['etcd', '15 GB of disk space'],
+  },
+  {
+    name: 'tools',
+    path: 'tools/run.ts',
+    usage: PARTS,
+    summary: 'Apache Kafka’s command-line tools against Ottla',
+    needs: [KAFKA],
+    duration: '6 to 10 min',
+  },
+  {
+    name: 'transactions',
+    path: 'transactions/run.ts',
+    usage: PARTS,
+    summary: 'Transactions of the Java client, librdkafka, Streams, Connect and Spring',
+    needs: [KAFKA, VENV],
+  },
+  {
+    name: 'transactions-kills',
+    path: 'transactions/kills.ts',
+    usage: '[--rounds 20 | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]',
+    summary: 'Exactly-once copying while applications, leaders and coordinators are killed',
+    needs: ['etcd', 'each client’s toolchain'],
+  },
+  {
+    name: 'upgrade',
+    path: 'upgrade/run.ts',
+    usage: 'REVISION',
+    summary: 'A rolling upgrade from a Git revision and back, under load',
+    needs: ['etcd', LIBRDKAFKA, 'npm'],
+  },
+]

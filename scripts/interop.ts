@@ -1,0 +1,31 @@
+/**
+ * `npm run interop` lists the test programs that are run by hand, and `npm run interop -- NAME [ARGUMENT…]` runs one. The program
+ * replaces this process, so it receives signals directly and its exit code is the command's. An unknown name exits with 2.
+ */
+import { fileURLToPath } from 'node:url'
+import { INTEROP_PROGRAMS, type InteropProgram } from './interop-programs.ts'
+
+const NAME_WIDTH = Math.max(...INTEROP_PROGRAMS.map(({ name }) => name.length)) + 2
+
+function describe({ name, summary, needs, duration, usage }: InteropProgram): string {
+  const cost = `needs: ${needs.join(', ') || 'nothing'}${duration === undefined ? '' : `; takes: ${duration}`}`
+  const lines = [summary, cost, ...(usage === undefined ? [] : [`arguments: ${usage}`])]
+  return name.padEnd(NAME_WIDTH) + lines.join(`\n${' '.repeat(NAME_WIDTH)}`)
+}
+
+function run({ path, nodeFlags = [] }: InteropProgram, args: readonly string[]): void {
+  const file = fileURLToPath(new URL(`../interop/${path}`, import.meta.url))
+  process.execve!(process.execPath, [process.execPath, ...nodeFlags, file, ...args])
+}
+
+const [name, ...args] = process.argv.slice(2)
+const program = INTEROP_PROGRAMS.find((one) => one.name === name)
+if (program !== undefined) run(program, args)
+else if (name === undefined || name === '--help' || name === '-h') {
+  console.log('Usage: npm run interop -- NAME [ARGUMENT…]    Details: interop/README.md\n')
+  console.log(INTEROP_PROGRAMS.map(describe).join('\n'))
+} else {
+  const names = INTEROP_PROGRAMS.map((one) => one.name).join(', ')
+  console.error(`Unknown program "${name}". Choose one of: ${names}. "npm run interop" describes them.`)
+  process.exitCode = 2
+}
