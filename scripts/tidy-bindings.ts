@@ -29,7 +29,7 @@ export function bindingFindings(units: readonly SourceUnit[]): Finding[] {
 }
 
 function anyFindings(unit: SourceUnit): Finding[] {
-  const nodes = [...descendants(unit.source)].filter((node) => node.kind === SyntaxKind.AnyKeyword)
+  const nodes = descendants(unit.source).filter((node) => node.kind === SyntaxKind.AnyKeyword)
   return nodes.map((node) => finding(unit, node, 'any', 'any is for codec.ts alone'))
 }
 
@@ -130,7 +130,7 @@ function isShadowed(name: Node): boolean {
   const declares = (node: Node) =>
     [SyntaxKind.Parameter, SyntaxKind.VariableDeclaration, SyntaxKind.BindingElement].includes(node.kind) &&
     (node as Declaration).name.getText() === name.getText()
-  return [...ancestors(name)].filter(isFunction).some((owner) => [...descendants(owner)].some(declares))
+  return [...ancestors(name)].filter(isFunction).some((owner) => descendants(owner).some(declares))
 }
 
 function* ancestors(node: Node): Generator<Node> {

@@ -14,7 +14,7 @@ const NOT_PACKED = ['packages/bench/', 'packages/simulator/', 'interop/', 'examp
 export function globalFindings(units: readonly SourceUnit[]): Finding[] {
   const packed = units.filter(({ path, isTest }) => !isTest && !NOT_PACKED.some((folder) => path.startsWith(folder)))
   return packed.flatMap((unit) => {
-    const names = [...descendants(unit.source)].filter(({ kind, parent }) => {
+    const names = descendants(unit.source).filter(({ kind, parent }) => {
       return kind === SyntaxKind.Identifier && parent.kind !== SyntaxKind.TypeReference
     })
     const later = names.filter((name) => LATER_GLOBALS.has(name.getText()))

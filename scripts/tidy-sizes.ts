@@ -48,12 +48,12 @@ function measureFile({ path, source }: SourceUnit): Measured {
 }
 
 function measureFunctions(unit: SourceUnit): Measured[] {
-  const functions = [...descendants(unit.source)].filter((node) => isFunction(node) && !listsTests(node))
+  const functions = descendants(unit.source).filter((node) => isFunction(node) && !listsTests(node))
   return functions.map((node) => ({
     path: unit.path,
     line: lineOf(unit.source, node.getStart(unit.source)),
     name: nameOf(node),
-    size: [...descendants(node)].filter(isStatement).length,
+    size: descendants(node).filter(isStatement).length,
   }))
 }
 

@@ -79,14 +79,21 @@ export function lineOf(source: SourceFile, position: number): number {
   return source.getLineAndCharacterOfPosition(position).line + 1
 }
 
+/** Each rule walks each file, and a walk through the compiler's tree is much slower than one through an array. */
+const nodesOfFiles = new WeakMap<Node, readonly Node[]>()
+
 /** The node and all below it, parents first. */
-export function* descendants(node: Node): Generator<Node> {
-  yield node
-  const children: Node[] = []
-  node.forEachChild((child) => {
-    children.push(child)
-  })
-  for (const child of children) yield* descendants(child)
+export function descendants(root: Node): readonly Node[] {
+  const cached = nodesOfFiles.get(root)
+  if (cached !== undefined) return cached
+  const nodes: Node[] = []
+  const visit = (node: Node): void => {
+    nodes.push(node)
+    node.forEachChild(visit)
+  }
+  visit(root)
+  if (root.kind === SyntaxKind.SourceFile) nodesOfFiles.set(root, nodes)
+  return nodes
 }
 
 /** Every module that the file loads: import, export from, import types, import(), getBuiltinModule() and require(). */
