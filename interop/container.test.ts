@@ -9,6 +9,7 @@ import { selfSigned } from '@ottla/base/network/tls/certificates.fixture.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { BrokerProcess } from './broker-process.ts'
+import { needs } from './debian.ts'
 import { freePorts } from './etcd/etcd-process.ts'
 import { OTTLA, REPOSITORY, run } from './processes.ts'
 import { TempDirectory } from './temp-directory.ts'
@@ -102,6 +103,7 @@ test('the health check asks an endpoint with TLS, too', { timeout: 60_000 }, asy
 })
 
 test("a compose file's key stores and passwords for TLS are those in the directory for secrets", {
+  ...(await needs('openssl')),
   timeout: 60_000,
 }, async () => {
   using directory = container()

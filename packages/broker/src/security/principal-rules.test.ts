@@ -1,22 +1,7 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { subjectName } from './distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from './principal-rules.ts'
-
-/** A certificate for this subject, in openssl's form. The key is dropped. */
-function certificateOf(subject: string): Buffer {
-  const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-keyout', '/dev/null']
-  const args = ['req', '-x509', '-utf8', '-multivalue-rdn', ...key, '-subj', subject]
-  return new X509Certificate(execFileSync('openssl', args, { stdio: 'pipe' })).raw
-}
-
-test("the subject of a certificate has Java's form", () => {
-  const subject = '/C=DE/O=Buch, Brief \\+ Co/OU=a+OU=b/CN=Österreich /emailAddress=a@b.example'
-  const email = `1.2.840.113549.1.9.1=#160b${Buffer.from('a@b.example').toString('hex')}`
-  assert.equal(subjectName(certificateOf(subject)), `${email},CN=Österreich\\ ,OU=a+OU=b,O=Buch\\, Brief \\+ Co,C=DE`)
-})
 
 /** DER with lengths below 128. */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {

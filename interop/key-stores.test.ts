@@ -1,11 +1,15 @@
+/** Kafka's TLS settings, with key stores and certificates that openssl has written. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { rootCertificates } from 'node:tls'
-import { selfSigned } from './certificates.fixture.ts'
-import { clientTls, serverTls, TlsSettingsError } from './kafka-tls.ts'
+import { selfSigned } from '@ottla/base/network/tls/certificates.fixture.ts'
+import { clientTls, serverTls, TlsSettingsError } from '@ottla/base/network/tls/kafka-tls.ts'
+import { subjectName } from '@ottla/broker/security/distinguished-name.ts'
+import { needs } from './debian.ts'
 
+const openssl = await needs('openssl')
 const own = selfSigned('broker')
 const other = selfSigned('other')
 const PASSWORD = 'hush-hush'
@@ -16,15 +20,15 @@ function pkcs12(texts: string, ...more: readonly string[]): Buffer {
   return execFileSync('openssl', args, { input: texts, stdio: ['pipe', 'pipe', 'pipe'] })
 }
 
-const FILES: Readonly<Record<string, Buffer>> = {
-  'own.pem': Buffer.from(`Bag Attributes: a note\n${own.key}${other.chain}${own.chain}`),
-  'own.p12': pkcs12(own.key + own.chain),
-  'with-authority.p12': pkcs12(own.key + own.chain + other.chain),
-  'trusted.p12': pkcs12(own.chain + other.chain, '-nokeys'),
-  'open.p12': pkcs12(own.chain + other.chain, '-nokeys', '-certpbe', 'NONE', '-nomac'),
-  'old.p12': pkcs12(own.key + own.chain, '-certpbe', 'PBE-SHA1-3DES'),
-  'own.jks': Buffer.from('feedfeed00000002', 'hex'),
-  'damaged.p12': pkcs12(own.key + own.chain).subarray(0, 300),
+const FILES: Readonly<Record<string, () => Buffer>> = {
+  'own.pem': () => Buffer.from(`Bag Attributes: a note\n${own.key}${other.chain}${own.chain}`),
+  'own.p12': () => pkcs12(own.key + own.chain),
+  'with-authority.p12': () => pkcs12(own.key + own.chain + other.chain),
+  'trusted.p12': () => pkcs12(own.chain + other.chain, '-nokeys'),
+  'open.p12': () => pkcs12(own.chain + other.chain, '-nokeys', '-certpbe', 'NONE', '-nomac'),
+  'old.p12': () => pkcs12(own.key + own.chain, '-certpbe', 'PBE-SHA1-3DES'),
+  'own.jks': () => Buffer.from('feedfeed00000002', 'hex'),
+  'damaged.p12': () => pkcs12(own.key + own.chain).subarray(0, 300),
 }
 
 const sources = (settings: Readonly<Record<string, string>>) => ({
@@ -32,7 +36,7 @@ const sources = (settings: Readonly<Record<string, string>>) => ({
   readFile: (path: string): Buffer => {
     const file = FILES[path]
     if (file === undefined) throw new Error(`ENOENT: ${path}`)
-    return file
+    return file()
   },
 })
 
@@ -43,14 +47,14 @@ const store = (location: string, password = PASSWORD) => ({
 const subjects = (pem: string) =>
   pem.match(/-----BEGIN[\s\S]+?-----END.*\n/g)!.map((one) => new X509Certificate(one).subject)
 
-test('a trust store needs no password if it is not encrypted, as that of Java', () => {
+test('a trust store needs no password if it is not encrypted, as that of Java', openssl, () => {
   const settings = { 'ssl.truststore.location': 'open.p12' }
   assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker', 'O=Tests\nCN=other'])
   const encrypted = sources({ 'ssl.truststore.location': 'trusted.p12' })
   assert.throws(() => clientTls(encrypted), /ssl\.truststore\.password is missing/)
 })
 
-test('half a trust store does not let in everybody whom a public authority knows', () => {
+test('half a trust store does not let in everybody whom a public authority knows', openssl, () => {
   const rows: [settings: Readonly<Record<string, string>>, wrong: RegExp][] = [
     [{ 'ssl.truststore.location': '' }, /"ssl\.truststore\.location" cannot be used: it is empty/],
     [{ 'ssl.truststore.certificates': ' ', 'ssl.truststore.type': 'PEM' }, /certificates" cannot be used: it is empty/],
@@ -65,43 +69,51 @@ test('half a trust store does not let in everybody whom a public authority knows
   assert.equal(serverTls(sources({ ...store('own.p12'), 'ssl.client.auth': 'required' })).trusted, null)
 })
 
-test('a key and its certificate come from a PEM file, from texts and from PKCS#12, also under the name JKS', () => {
-  const joined = (text: string): string => text.replaceAll('\n', ' ')
-  for (const settings of [
-    { 'ssl.keystore.type': 'PEM', 'ssl.keystore.location': 'own.pem' },
-    {
-      'ssl.keystore.type': 'PEM',
-      'ssl.keystore.key': joined(own.key),
-      'ssl.keystore.certificate.chain': joined(own.chain),
-    },
-    { 'ssl.keystore.type': 'PKCS12', ...store('own.p12') },
-    { 'ssl.keystore.type': 'JKS', ...store('own.p12') },
-  ]) {
-    const { identity, trusted } = serverTls(sources(settings as Readonly<Record<string, string>>))
-    assert.deepEqual(subjects(identity!.chain), ['O=Tests\nCN=broker'])
-    assert.match(identity!.key, /BEGIN PRIVATE KEY/)
-    assert.equal(trusted, null, 'What proves the identity of a server is not trusted for clients')
-  }
-})
+test(
+  'a key and its certificate come from a PEM file, from texts and from PKCS#12, also under the name JKS',
+  openssl,
+  () => {
+    const joined = (text: string): string => text.replaceAll('\n', ' ')
+    for (const settings of [
+      { 'ssl.keystore.type': 'PEM', 'ssl.keystore.location': 'own.pem' },
+      {
+        'ssl.keystore.type': 'PEM',
+        'ssl.keystore.key': joined(own.key),
+        'ssl.keystore.certificate.chain': joined(own.chain),
+      },
+      { 'ssl.keystore.type': 'PKCS12', ...store('own.p12') },
+      { 'ssl.keystore.type': 'JKS', ...store('own.p12') },
+    ]) {
+      const { identity, trusted } = serverTls(sources(settings as Readonly<Record<string, string>>))
+      assert.deepEqual(subjects(identity!.chain), ['O=Tests\nCN=broker'])
+      assert.match(identity!.key, /BEGIN PRIVATE KEY/)
+      assert.equal(trusted, null, 'What proves the identity of a server is not trusted for clients')
+    }
+  },
+)
 
-test('trusted certificates come from PEM and PKCS#12', () => {
+test('trusted certificates come from PEM and PKCS#12', openssl, () => {
   const settings = { 'ssl.truststore.location': 'trusted.p12', 'ssl.truststore.password': PASSWORD }
   assert.equal(subjects(clientTls(sources(settings)).trusted!).length, 2)
   const texts = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain + other.chain }
   assert.equal(subjects(clientTls(sources(texts)).trusted!).length, 2)
 })
 
-test('a key store as trust store trusts the certificate of the key, but not the authority that has signed it', () => {
-  const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
-  assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker'])
-})
+test(
+  'a key store as trust store trusts the certificate of the key, but not the authority that has signed it',
+  openssl,
+  () => {
+    const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
+    assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker'])
+  },
+)
 
-test('every public authority can be named as trusted, whatever the length of its certificate', () => {
+test('every public authority can be named as trusted, whatever the length of its certificate', openssl, () => {
   const texts = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': rootCertificates.join('\n') }
   assert.equal(subjects(clientTls(sources(texts)).trusted!).length, rootCertificates.length)
 })
 
-test('a version of which no cipher is named is not used, as in Java', () => {
+test('a version of which no cipher is named is not used, as in Java', openssl, () => {
   const versionsOf = (suites: string): string[] => {
     const { versionMin, versionMax } = clientTls(sources({ 'ssl.cipher.suites': suites }))
     return [versionMin, versionMax]
@@ -112,7 +124,7 @@ test('a version of which no cipher is named is not used, as in Java', () => {
   assert.deepEqual(versionsOf(`${older},${newer}`), ['TLSv1.2', 'TLSv1.3'])
 })
 
-test("versions and ciphers have Java's names", () => {
+test("versions and ciphers have Java's names", openssl, () => {
   const settings = {
     'ssl.enabled.protocols': 'TLSv1.2',
     'ssl.cipher.suites':
@@ -150,20 +162,24 @@ const REFUSED: readonly (readonly [settings: Readonly<Record<string, string>>, t
 ]
 
 for (const [settings, told] of REFUSED) {
-  test(`${Object.keys(settings).join(', ')}: ${told.source} is refused without a secret in the message`, () => {
-    assert.throws(
-      () => serverTls(sources(settings)),
-      (error) => {
-        assert.ok(error instanceof TlsSettingsError)
-        assert.match(error.message, told)
-        assert.doesNotMatch(error.message, /hush|mistaken|BEGIN/)
-        return true
-      },
-    )
-  })
+  test(
+    `${Object.keys(settings).join(', ')}: ${told.source} is refused without a secret in the message`,
+    openssl,
+    () => {
+      assert.throws(
+        () => serverTls(sources(settings)),
+        (error) => {
+          assert.ok(error instanceof TlsSettingsError)
+          assert.match(error.message, told)
+          assert.doesNotMatch(error.message, /hush|mistaken|BEGIN/)
+          return true
+        },
+      )
+    },
+  )
 }
 
-test('a key store and a trust store that cannot be read are told together', () => {
+test('a key store and a trust store that cannot be read are told together', openssl, () => {
   const settings = {
     ...store('own.jks'),
     'ssl.truststore.location': 'damaged.p12',
@@ -173,4 +189,17 @@ test('a key store and a trust store that cannot be read are told together', () =
     () => serverTls(sources(settings)),
     /own\.jks is a JKS file.*"ssl\.truststore\.location" cannot be used/,
   )
+})
+
+/** A certificate for this subject, in openssl's form. The key is dropped. */
+function certificateOf(subject: string): Buffer {
+  const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-keyout', '/dev/null']
+  const args = ['req', '-x509', '-utf8', '-multivalue-rdn', ...key, '-subj', subject]
+  return new X509Certificate(execFileSync('openssl', args, { stdio: 'pipe' })).raw
+}
+
+test("the subject of a certificate has Java's form", openssl, () => {
+  const subject = '/C=DE/O=Buch, Brief \\+ Co/OU=a+OU=b/CN=Österreich /emailAddress=a@b.example'
+  const email = `1.2.840.113549.1.9.1=#160b${Buffer.from('a@b.example').toString('hex')}`
+  assert.equal(subjectName(certificateOf(subject)), `${email},CN=Österreich\\ ,OU=a+OU=b,O=Buch\\, Brief \\+ Co,C=DE`)
 })
