@@ -64,12 +64,17 @@ test('a change copies and compares few entries of a large map', (context) => {
   ]
   // `new Map(other)` goes through the entries of the other map by this iterator too.
   const entries = Map.prototype.entries
-  context.mock.method(Map.prototype, Symbol.iterator, function* (this: Map<unknown, unknown>) {
+  // `context.mock` does not restore a method whose name is a symbol.
+  context.after(() => {
+    Map.prototype[Symbol.iterator] = entries
+  })
+  Map.prototype[Symbol.iterator] = function* (this: Map<unknown, unknown>) {
     for (const entry of entries.call(this)) {
       visited++
       yield entry
     }
-  })
+    return undefined
+  }
   for (let version = 1; version <= changes; version++) {
     const next = LayeredMap.copyOf(map)
     next.set(version, { version })

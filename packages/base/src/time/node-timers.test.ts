@@ -88,13 +88,16 @@ describe('systemTimers', () => {
   })
 
   test('sleep ends by itself or with the reason of the signal, and leaves no timer', async () => {
+    const timerCount = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     await systemTimers.sleep(1)
+    // Other tests of this process may have left timers.
+    const before = timerCount()
     const reason = new Error('enough')
     await assert.rejects(systemTimers.sleep(60_000, { signal: AbortSignal.abort(reason) }), reason)
     const controller = new AbortController()
     const sleeping = systemTimers.sleep(60_000, { signal: controller.signal })
     controller.abort(reason)
     await assert.rejects(sleeping, reason)
-    assert.equal(process.getActiveResourcesInfo().includes('Timeout'), false)
+    assert.equal(timerCount(), before)
   })
 })
