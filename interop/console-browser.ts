@@ -8,6 +8,7 @@ import { Broker } from '@ottla/broker/broker.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { ConsoleServer } from '@ottla/console/server/console-server.ts'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { CHROMIUM } from './debian.ts'
 
 const BODY_BYTES_MAX = 1_000_000
 const WAIT_MS_MAX = 15_000
@@ -43,7 +44,7 @@ export class ConsoleBrowser implements AsyncDisposable {
     })
     stack.use(http)
     // Root cannot use Chromium's own sandbox. The pages are ours.
-    const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox'] })
+    const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
     stack.defer(() => browser.close())
     return new ConsoleBrowser({ client, port: http.port, browser, stack: stack.move() })
   }

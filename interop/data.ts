@@ -1,16 +1,13 @@
 /**
  * Owns the real data that goes through brokers and clients: at least the first 10,000 lines and 1 MB of a file from a
- * small Debian package. The first choice is the Japanese-English dictionary EDICT (4 MB to download, 19 MB, 267,381
+ * small Debian package. It is the Japanese-English dictionary EDICT (4 MB to download, 19 MB, 267,381
  * lines). It is encoded in EUC-JP, so most of its lines are not UTF-8. Code that takes bytes for text damages them.
  */
 import { readFileSync } from 'node:fs'
-import { has, needs } from './debian.ts'
+import { needs } from './debian.ts'
 
-const CANDIDATES = [
-  { tool: 'edict', path: '/usr/share/edict/edict' },
-  { tool: 'mythes-en-us', path: '/usr/share/mythes/th_en_US_v2.dat' },
-] as const
-
+const PACKAGE = 'edict'
+const PATH = '/usr/share/edict/edict'
 const LINES_MIN = 10_000
 const BYTES_MIN = 1_000_000
 const NEWLINE = 10
@@ -27,15 +24,8 @@ export interface DataFile {
 
 /** The file, or the reason why it is missing, in the form that `test` takes. Throws if it is missing and CI=true. */
 export async function dataFile(): Promise<DataFile | { readonly skip: string }> {
-  for (const { tool, path } of CANDIDATES) {
-    if (!(await has(tool))) continue
-    const file = read(path, tool)
-    if (file.lines.length >= LINES_MIN && file.content.length >= BYTES_MIN) return file
-  }
-  const { skip } = await needs(CANDIDATES[0].tool)
-  return {
-    skip: skip ?? `needs a data file of ${LINES_MIN} lines and ${BYTES_MIN} bytes, and the packages' are smaller`,
-  }
+  const { skip } = await needs(PACKAGE)
+  return skip === undefined ? read(PATH, PACKAGE) : { skip }
 }
 
 /** Every line ends in a newline, and none is empty: some producers that read lines drop empty lines. */

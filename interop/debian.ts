@@ -1,14 +1,18 @@
 /**
- * Owns the Debian packages that these tests need. As root it installs missing packages with apt-get. A lock lets only
- * one test file do so at a time; packages/bench/src/generators.ts takes the same lock. Elsewhere the tests are skipped,
- * with the name of the missing tool. With CI=true a missing tool is a failure, so that no test is skipped unnoticed.
+ * Owns the Debian packages that the tests and the benchmark need. As root it installs missing packages with apt-get, one process at a
+ * time. Elsewhere the tests are skipped, with the name of the missing package. With CI=true a missing package is a failure, so that no
+ * test is skipped unnoticed. Run as a program, it installs all that `npm test` needs.
  */
 import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PYTHON, run } from './processes.ts'
 
+/** Chromium without its user interface, which takes most of the CPU time for each new page. */
+export const CHROMIUM = '/usr/bin/chromium-headless-shell'
+
 interface Tool {
+  /** Separated by spaces. */
   readonly package: string
   /** Whether the tool is installed and works. */
   readonly works: () => Promise<boolean>
@@ -29,14 +33,25 @@ const TOOLS = {
   strace: { package: 'strace', works: () => ends('strace', ['-o', '/dev/null', 'true']) },
   iptables: { package: 'iptables', works: () => ends('iptables', ['--version']) },
   'etcd-server': { package: 'etcd-server', works: () => ends('etcd', ['--version']) },
-  chromium: { package: 'chromium', works: () => ends('chromium', ['--version']) },
+  chromium: { package: 'chromium-headless-shell', works: () => ends(CHROMIUM, ['--version']) },
   prometheus: { package: 'prometheus', works: () => ends('promtool', ['--version']) },
   openssl: { package: 'openssl', works: () => ends('openssl', ['version']) },
   edict: { package: 'edict', works: async () => existsSync('/usr/share/edict/edict') },
-  'mythes-en-us': { package: 'mythes-en-us', works: async () => existsSync('/usr/share/mythes/th_en_US_v2.dat') },
+  /** The benchmark compiles its load generators. */
+  'librdkafka-dev': {
+    package: 'librdkafka-dev gcc libc6-dev',
+    works: async () => existsSync('/usr/include/librdkafka/rdkafka.h') && existsSync('/usr/bin/cc'),
+  },
 } as const satisfies Readonly<Record<string, Tool>>
 
 export type ToolName = keyof typeof TOOLS
+
+/** Only programs that are run by hand need these. */
+const NOT_FOR_TESTS: readonly ToolName[] = ['iptables']
+const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
+
+/** What `npm test` installs. The README has the same list. */
+export const TEST_PACKAGES: readonly string[] = packagesOf(TEST_TOOLS).toSorted()
 
 /** How long a test file waits while another one uses apt-get, in seconds. */
 const LOCK_SECONDS_MAX = 300
@@ -47,20 +62,23 @@ const INSTALL_MS_MAX = 420_000
  * Throws instead if CI=true.
  */
 export async function needs(...names: readonly ToolName[]): Promise<{ skip?: string }> {
-  const missing = await missingOf(names)
-  if (missing.length > 0 && canInstall()) await install(missing)
-  const still = missing.length > 0 ? await missingOf(missing) : []
-  if (still.length === 0) return {}
-  const reason = `needs ${still.join(', ')} from Debian (apt-get install ${still.join(' ')})`
+  const missing = await installMissing(names)
+  if (missing.length === 0) return {}
+  const reason = `needs ${missing.join(', ')} from Debian (apt-get install ${packagesOf(missing).join(' ')})`
   if (process.env['CI'] === 'true') throw new Error(`Cannot test: ${reason}`)
   return { skip: reason }
 }
 
-/** Whether the tool works, if necessary after its installation. */
-export async function has(name: ToolName): Promise<boolean> {
-  if ((await missingOf([name])).length === 0) return true
-  if (canInstall()) await install([name])
-  return (await missingOf([name])).length === 0
+/** Installs those of the tools that do not work, if this process may. Returns those that still do not work. */
+export async function installMissing(names: readonly ToolName[]): Promise<ToolName[]> {
+  const missing = await missingOf(names)
+  if (missing.length === 0 || !canInstall()) return missing
+  await install(missing)
+  return await missingOf(missing)
+}
+
+function packagesOf(names: readonly ToolName[]): string[] {
+  return names.flatMap((name) => TOOLS[name].package.split(' '))
 }
 
 async function missingOf(names: readonly ToolName[]): Promise<ToolName[]> {
@@ -77,7 +95,7 @@ function canInstall(): boolean {
  * only printed, because the caller checks the tools again.
  */
 async function install(names: readonly ToolName[]): Promise<void> {
-  const packages = names.map((name) => TOOLS[name].package).join(' ')
+  const packages = packagesOf(names).join(' ')
   const get = 'apt-get -qq -o DPkg::Lock::Timeout=60'
   const add = `${get} install -y --no-install-recommends ${packages}`
   const script = `${add} || { ${get} update && ${add}; }`
@@ -94,4 +112,9 @@ async function ends(command: string, args: readonly string[]): Promise<boolean> 
   } catch {
     return false
   }
+}
+
+if (import.meta.main) {
+  // If one package is not available, apt-get installs none. The tests then install theirs one by one, or report what they lack.
+  await installMissing(TEST_TOOLS)
 }

@@ -68,6 +68,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
         'interop/apache-kafka.ts',
         'interop/broker-process.ts',
         'interop/certificates.ts',
+        'interop/debian.ts',
         'interop/etcd/etcd-process.ts',
         'interop/processes.ts',
       ],

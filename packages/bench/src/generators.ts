@@ -2,9 +2,9 @@
  * Compiles the load generators, which are in C, at the start of a bench. On Debian it installs missing packages if the user
  * is root. If a generator cannot be compiled, its rows are skipped with the reason.
  */
-import { tmpdir } from 'node:os'
 import { assert } from '@ottla/base/assert.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
+import { installMissing } from '../../../interop/debian.ts'
 import { runCommand } from './child.ts'
 import { loadDirectory } from './paths.ts'
 import { type ForeignRacer, installRacers } from './race/racers.ts'
@@ -36,10 +36,6 @@ const PROGRAMS: readonly Program[] = [
 ]
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']
 const COMPILE_MS_MAX = 60_000
-/** How long to wait while a test of interop installs packages: these tests run at the same time, and use the same lock. */
-const LOCK_SECONDS_MAX = 300
-const INSTALL_MS_MAX = 420_000
-const DEBIAN_PACKAGES = ['librdkafka-dev', 'gcc', 'libc6-dev']
 
 /** Compiles into `directory`, which exists. Of the clients that race, only those in `wanted` are installed. */
 export async function buildGenerators(
@@ -47,7 +43,8 @@ export async function buildGenerators(
   directory: string,
   wanted: ReadonlySet<string> = new Set(),
 ): Promise<Generators> {
-  if (!disk.exists('/usr/include/librdkafka/rdkafka.h') || !disk.exists('/usr/bin/cc')) await installFromDebian(disk)
+  // Compiling shows whether the packages are there.
+  await installMissing(['librdkafka-dev'])
   const built = PROGRAMS.map(async (program) => [program.name, await build(directory, program)] as const)
   return { ...Object.fromEntries(await Promise.all(built)), ...(await installRacers(disk, wanted)) } as Generators
 }
@@ -61,18 +58,6 @@ async function build(directory: string, { name, sources, libraries }: Program): 
   } catch (error) {
     return { missing: (error as Error).message.split('\n')[0]! }
   }
-}
-
-/** Ignores errors. Compiling shows whether the packages are there. */
-async function installFromDebian(disk: Disk): Promise<void> {
-  if (process.getuid?.() !== 0 || !disk.exists('/usr/bin/apt-get')) return
-  const get = 'apt-get -qq -o DPkg::Lock::Timeout=60'
-  const add = `${get} install -y --no-install-recommends ${DEBIAN_PACKAGES.join(' ')}`
-  // The package lists may be old or missing.
-  const script = `${add} || { ${get} update && ${add}; }`
-  const options = { timeoutMs: INSTALL_MS_MAX, environment: { DEBIAN_FRONTEND: 'noninteractive' } }
-  const lock = `${tmpdir()}/ottla-apt-get.lock`
-  await runCommand('flock', ['--timeout', String(LOCK_SECONDS_MAX), lock, 'sh', '-c', script], options).catch(() => {})
 }
 
 /** The path of the program. Rows without their generator are skipped before this is called. */
