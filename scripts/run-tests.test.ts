@@ -1,0 +1,86 @@
+/** The parts of `npm test`, with test files that are written for the purpose. A runner that misses a failure would hide every other bug. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { type Job, JobPool } from './test-jobs.ts'
+import { TestReport } from './test-report.ts'
+import { ROOT } from './test-tiers.ts'
+
+/** A job that runs these statements as a test file. */
+function testJob(t: TestContext, source: string, flags: readonly string[] = []): Job {
+  const directory = mkdtempSync(join(tmpdir(), 'ottla-run-tests-'))
+  t.after(() => rmSync(directory, { recursive: true }))
+  const file = join(directory, 'sample.mjs')
+  writeFileSync(file, `import { before, describe, test } from 'node:test'\n${source}`)
+  return { name: 'sample', command: [process.execPath, 'scripts/test-process.ts', ...flags, file], cores: 1 }
+}
+
+async function run(jobs: readonly Job[], jobMsMax = 60_000): Promise<{ text: string; last: string }> {
+  const lines: string[] = []
+  const report = new TestReport([{ name: 'tier', jobs }], (line) => lines.push(line))
+  await new JobPool({
+    cores: 2,
+    cwd: ROOT,
+    jobMsMax,
+    signal: new AbortController().signal,
+    onOutcome: (outcome) => report.outcome(outcome),
+    onResult: (result, job) => report.result(result, job),
+  }).run(jobs)
+  report.summary()
+  const last = lines.at(-1)!.trim()
+  assert.equal(report.hasFailed, !last.includes(' 0 failed'))
+  return { text: lines.join('\n'), last }
+}
+
+test('counts tests, and names those that fail or are skipped', async (t) => {
+  const source = `
+    test('good', () => {})
+    describe('suite', () => { test('also good', () => {}); test('bad', () => { throw new Error('the cause') }) })
+    describe('absent', { skip: 'needs a tool' }, () => {})`
+  const { text, last } = await run([testJob(t, source)])
+  assert.equal(last, '2 passed, 1 failed, 1 skipped')
+  assert.match(text, /sample\.mjs: bad\n +Error: the cause/)
+  assert.match(text, /^skipped: .*absent: needs a tool$/m)
+})
+
+for (const [what, source, expected] of [
+  ['a file that cannot be loaded', "throw new Error('no load')", /no load/],
+  ['a failed hook', "describe('s', () => { before(() => { throw new Error('no hook') }); test('t') })", /no hook/],
+  ['an unhandled rejection', "test('t', async () => { await 0; Promise.reject(new Error('lost')) })", /lost/],
+  ['an error after the last test', "test('t', () => void setTimeout(() => { throw new Error('late') }))", /late/],
+  ['a killed process', "test('t', () => process.kill(process.pid, 'SIGKILL'))", /Ended with SIGKILL/],
+  ['an exit with code 0 before the tests have ended', "test('t', () => process.exit(0))", /before its tests/],
+] as const) {
+  test(`${what} fails the run`, async (t) => {
+    const { text, last } = await run([testJob(t, source)])
+    assert.doesNotMatch(last, / 0 failed/)
+    assert.match(text, expected)
+  })
+}
+
+test('a job that hangs is stopped', async () => {
+  const { text } = await run([{ name: 'hangs', command: ['sleep', '60'], cores: 1 }], 1)
+  assert.match(text, /✖ hangs\n +Stopped/)
+})
+
+test('a job does not run after its preparation has failed', async (t) => {
+  const build: Job = { name: 'build', command: ['sh', '-c', 'echo no compiler; exit 2'], cores: 1 }
+  const { text, last } = await run([build, { ...testJob(t, "test('t')"), after: [build] }])
+  assert.equal(last, '0 passed, 2 failed, 0 skipped')
+  assert.match(text, /no compiler.*Not run, because "build" failed/s)
+})
+
+test('a unit test fails if it starts a process or connects to another host, even if it catches the error', async (t) => {
+  // The lookup fails by itself, so nothing leaves this machine if the guard is broken.
+  const source = `
+    import { execFileSync } from 'node:child_process'
+    import { connect } from 'node:net'
+    const lookup = (_host, _options, done) => done(new Error('no lookup'))
+    test('process', () => { try { execFileSync('true') } catch {} })
+    test('host', () => { try { connect({ host: 'other.invalid', port: 1, lookup }).on('error', () => {}) } catch {} })`
+  const { text } = await run([testJob(t, source, ['--hermetic'])])
+  assert.match(text, /A unit test cannot start "true"/)
+  assert.match(text, /A unit test cannot connect to other\.invalid/)
+})

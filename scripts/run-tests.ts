@@ -1,0 +1,95 @@
+/**
+ * `npm test`: runs the tiers of test-tiers.ts, fastest first. The next tier starts on the cores that the last jobs of a tier leave free.
+ * Failures are printed when they happen, and do not stop the run. Exit code 1 if anything has failed.
+ *
+ *   run-tests.ts              all tiers
+ *   run-tests.ts TIER...      these tiers
+ *   run-tests.ts FILE...      these test files, as their tiers run them, without the checks
+ */
+import { setMaxListeners } from 'node:events'
+import { availableParallelism } from 'node:os'
+import { delimiter, dirname, join, relative, resolve } from 'node:path'
+import { type Job, JobPool } from './test-jobs.ts'
+import { TestReport, type Tier } from './test-report.ts'
+import { entriesOf, processesOf, ROOT, TIER_NAMES, type TierName, testFiles } from './test-tiers.ts'
+
+/** A job that has not ended by then hangs. This is a guard, not a measurement. */
+const JOB_MS_MAX = 15 * 60_000
+
+const CHECKS = ['check:types', 'check:tidy', 'check:lint'].map(
+  (name): Job => ({ name, command: ['npm', 'run', '--silent', name], cores: 1 }),
+)
+
+/** `--warm` fills Node's compile cache. Most brokers of the tests are killed, and would leave it empty. */
+const BUILD: Job = {
+  name: 'build',
+  command: ['sh', '-c', 'npm run --silent build && sh scripts/node26 dist/ottla.cjs start --warm'],
+  cores: 1,
+}
+
+/** Each test would install what it needs, but one run of apt-get is faster, and disturbs no test that depends on time. */
+const INSTALL: Job = { name: 'Debian packages', command: [process.execPath, 'interop/debian.ts'], cores: 1 }
+
+/** These tiers run the package, as users do. Its broker starts with a third of the CPU time that the source files need. */
+const BUILT_PACKAGE = {
+  OTTLA: join(ROOT, 'dist/ottla.cjs'),
+  PATH: dirname(process.execPath) + delimiter + process.env['PATH'],
+}
+
+const PREPARATIONS: Readonly<Record<TierName, readonly Job[]>> = {
+  unit: [],
+  simulation: [],
+  e2e: [BUILD],
+  compat: [BUILD, INSTALL],
+}
+
+function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
+  const after = PREPARATIONS[tier]
+  const flags = tier === 'unit' ? ['--hermetic'] : []
+  return processesOf(tier, files).map(({ name, files, cores }) => ({
+    name,
+    command: [process.execPath, 'scripts/test-process.ts', ...flags, ...files],
+    env: after.includes(BUILD) ? BUILT_PACKAGE : {},
+    cores,
+    after,
+  }))
+}
+
+function plan(args: readonly string[]): Tier[] {
+  const all = testFiles()
+  const wantedTiers = TIER_NAMES.filter((tier) => args.length === 0 || args.includes(tier))
+  const wantedFiles = args.filter((arg) => !wantedTiers.some((tier) => tier === arg)).map(fromRoot)
+  const unknown = wantedFiles.find((file) => !all.includes(file)) ?? all.find((file) => entriesOf(file).length === 0)
+  if (unknown !== undefined) {
+    throw new Error(`Cannot run "${unknown}": it is no tier (${TIER_NAMES.join(', ')}), and no test file of a tier`)
+  }
+  const planned = new Set<Job>()
+  return TIER_NAMES.flatMap((name) => {
+    const isWhole = wantedTiers.includes(name)
+    const tests = testJobsOf(name, isWhole ? all : wantedFiles)
+    if (tests.length === 0) return []
+    const first = name === 'unit' && isWhole ? CHECKS : PREPARATIONS[name].filter((job) => !planned.has(job))
+    for (const job of first) planned.add(job)
+    return [{ name, jobs: [...first, ...tests] }]
+  })
+}
+
+function fromRoot(path: string): string {
+  return relative(ROOT, resolve(path))
+}
+
+const tiers = plan(process.argv.slice(2))
+const report = new TestReport(tiers, console.log)
+const interruption = new AbortController()
+setMaxListeners(0, interruption.signal)
+for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.abort(new Error(name)))
+await new JobPool({
+  cores: availableParallelism(),
+  cwd: ROOT,
+  jobMsMax: JOB_MS_MAX,
+  signal: interruption.signal,
+  onOutcome: (outcome) => report.outcome(outcome),
+  onResult: (result, job) => report.result(result, job),
+}).run(tiers.flatMap(({ jobs }) => jobs))
+report.summary()
+process.exitCode = report.hasFailed || interruption.signal.aborted ? 1 : 0

@@ -1,0 +1,35 @@
+/**
+ * Enforces what the unit tier promises: its tests start no process, and connect to no other host. So they need no installed tool and no
+ * download. This guards against mistakes in tests and is no sandbox: it does not reach into worker threads.
+ */
+import childProcess from 'node:child_process'
+import { syncBuiltinESMExports } from 'node:module'
+import { Socket } from 'node:net'
+
+const PROCESS_STARTERS = ['spawn', 'spawnSync', 'exec', 'execSync', 'execFile', 'execFileSync', 'fork'] as const
+const LOOPBACK = /^(localhost|127(\.\d+){3}|::1|0\.0\.0\.0|::)$/
+
+/** Makes each violation throw. `onViolation` gets it too, because the code under test may catch the error. */
+export function forbidExternalAccess(onViolation: (error: Error) => void): void {
+  const forbid = (action: string): never => {
+    const error = new Error(`A unit test cannot ${action}. Move its file to another tier in scripts/test-tiers.ts`)
+    onViolation(error)
+    throw error
+  }
+  for (const name of PROCESS_STARTERS)
+    Reflect.set(childProcess, name, (command: string) => forbid(`start "${command}"`))
+  syncBuiltinESMExports()
+
+  const { connect } = Socket.prototype
+  Socket.prototype.connect = function (this: Socket, ...args: unknown[]) {
+    const host = hostOf(args.flat())
+    if (!LOOPBACK.test(host)) forbid(`connect to ${host}`)
+    return Reflect.apply(connect, this, args)
+  }
+}
+
+/** `connect` takes options, a port and a host, or a path. */
+function hostOf([first, second]: readonly unknown[]): string {
+  const host = typeof first === 'object' && first !== null && 'host' in first ? first.host : second
+  return typeof host === 'string' ? host : 'localhost'
+}

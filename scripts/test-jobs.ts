@@ -1,0 +1,160 @@
+/**
+ * Runs the jobs of `npm test` as child processes, as many at a time as the cores allow, and collects their results. A job is a check,
+ * a preparation such as the build, or a process with tests. run-tests.ts makes the jobs and prints the results.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import type { TestEvent } from './test-process.ts'
+
+export interface Job {
+  readonly name: string
+  /** Runs in the root of the repository. A process with tests writes its events to file descriptor 3. */
+  readonly command: readonly [string, ...string[]]
+  readonly env?: Readonly<Record<string, string>>
+  /** How much of a core the job uses on average. */
+  readonly cores: number
+  /** The job starts when these have ended, and fails without running if one of them has failed. They must come earlier in the list. */
+  readonly after?: readonly Job[]
+}
+
+export type Outcome = Exclude<TestEvent, { kind: 'started' }>
+
+export interface JobResult {
+  readonly outcomes: readonly Outcome[]
+  /** The end of standard output and standard error. */
+  readonly output: string
+  readonly startMs: number
+  readonly endMs: number
+  /** With the children that the job has waited for. 0 on other systems than Linux. */
+  readonly cpuSeconds: number
+}
+
+export interface PoolOptions {
+  readonly cores: number
+  readonly cwd: string
+  /** A job that runs longer is stopped, and fails. */
+  readonly jobMsMax: number
+  /** Stops all jobs. */
+  readonly signal: AbortSignal
+  readonly onOutcome: (outcome: Outcome, job: Job) => void
+  readonly onResult: (result: JobResult, job: Job) => void
+}
+
+const OUTPUT_CHARS_MAX = 20_000
+/** A process that a job has left running keeps the job's pipes open. */
+const DRAIN_MS_MAX = 2_000
+/** A process in an endless loop does not handle SIGTERM. */
+const TERMINATE_MS_MAX = 5_000
+const TICKS_PER_SECOND = 100
+
+export function hasFailed({ outcomes }: JobResult): boolean {
+  return outcomes.some(({ kind }) => kind === 'failed')
+}
+
+export class JobPool {
+  readonly #options: PoolOptions
+  readonly #results = new Map<Job, JobResult>()
+  readonly #running = new Map<Job, Promise<void>>()
+  #chargedSeconds = childrenCpuSeconds()
+
+  constructor(options: PoolOptions) {
+    this.#options = options
+  }
+
+  /** Starts the jobs in their order. A job that waits for another one is passed over until that has ended. */
+  async run(jobs: readonly Job[]): Promise<void> {
+    const waiting = new Set(jobs)
+    while (waiting.size > 0 && !this.#options.signal.aborted) {
+      const next = waiting.values().find(({ after = [] }) => after.every((job) => this.#results.has(job)))
+      if (next !== undefined && this.#hasCapacityFor(next)) {
+        waiting.delete(next)
+        const ended = this.#runJob(next).then((result) => this.#finish(next, result))
+        this.#running.set(next, ended)
+      } else await Promise.race(this.#running.values())
+    }
+    await Promise.all(this.#running.values())
+  }
+
+  #hasCapacityFor(job: Job): boolean {
+    const used = this.#running.keys().reduce((sum, { cores }) => sum + cores, 0)
+    return used === 0 || used + job.cores <= this.#options.cores
+  }
+
+  #finish(job: Job, result: JobResult): void {
+    this.#running.delete(job)
+    this.#results.set(job, result)
+    this.#options.onResult(result, job)
+  }
+
+  async #runJob(job: Job): Promise<JobResult> {
+    const startMs = performance.now()
+    const outcomes: Outcome[] = []
+    const report = (outcome: Outcome): void => {
+      outcomes.push(outcome)
+      this.#options.onOutcome(outcome, job)
+    }
+    const broken = job.after?.find((earlier) => hasFailed(this.#results.get(earlier)!))
+    const { problem, output, cpuSeconds } =
+      broken === undefined
+        ? await this.#runProcess(job, report)
+        : { problem: `Not run, because "${broken.name}" failed`, output: '', cpuSeconds: 0 }
+    const result = { outcomes, output, cpuSeconds, startMs, endMs: performance.now() }
+    if (problem !== null) report({ kind: 'failed', name: job.name, file: '', detail: problem })
+    return result
+  }
+
+  /** The problem is a failure that no test has reported. */
+  async #runProcess(
+    job: Job,
+    report: (outcome: Outcome) => void,
+  ): Promise<{ problem: string | null; output: string; cpuSeconds: number }> {
+    const { cwd, jobMsMax, signal } = this.#options
+    const [command, ...args] = job.command
+    const env = { ...process.env, ...job.env }
+    const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', 'pipe'] })
+    const stop = AbortSignal.any([signal, AbortSignal.timeout(jobMsMax)])
+    stop.addEventListener('abort', () => terminate(child))
+    const state = { output: '', lastTest: '', hasFailure: false }
+    for (const stream of [child.stdout!, child.stderr!]) {
+      stream.setEncoding('utf8').on('data', (text) => (state.output = (state.output + text).slice(-OUTPUT_CHARS_MAX)))
+    }
+    createInterface(child.stdio[3] as Readable).on('line', (line) => {
+      const event: TestEvent = JSON.parse(line)
+      state.hasFailure ||= event.kind === 'failed'
+      if (event.kind === 'started') state.lastTest = event.name
+      else report(event)
+    })
+    const closed = once(child, 'close')
+    const [code, killedBy] = await once(child, 'exit')
+    const cpuSeconds = this.#chargeCpu()
+    const drain = setTimeout(() => child.stdio.forEach((stream) => void stream?.destroy()), DRAIN_MS_MAX)
+    await closed
+    clearTimeout(drain)
+    const ending = stop.aborted ? `Stopped (${stop.reason.message})` : `Ended with ${killedBy ?? `exit code ${code}`}`
+    const isExplained = code === 0 || (code === 1 && state.hasFailure)
+    const place = state.lastTest === '' ? '' : `; the last test that started: ${state.lastTest}`
+    return { problem: isExplained ? null : ending + place, output: state.output, cpuSeconds }
+  }
+
+  /** The kernel adds a child's CPU time to its parent when the child ends, so the increase belongs to the job that has just ended. */
+  #chargeCpu(): number {
+    const before = this.#chargedSeconds
+    this.#chargedSeconds = childrenCpuSeconds()
+    return this.#chargedSeconds - before
+  }
+}
+
+function terminate(child: ChildProcess): void {
+  child.kill('SIGTERM')
+  setTimeout(() => child.kill('SIGKILL'), TERMINATE_MS_MAX).unref()
+}
+
+function childrenCpuSeconds(): number {
+  if (!existsSync('/proc/self/stat')) return 0
+  const text = readFileSync('/proc/self/stat', 'utf8')
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[13]) + Number(fields[14])) / TICKS_PER_SECOND
+}

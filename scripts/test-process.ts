@@ -1,0 +1,77 @@
+/**
+ * Runs test files in this process, one after the other, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
+ * starts it, and decides which files share a process.
+ *
+ *   test-process.ts [--hermetic] FILE...
+ */
+import { writeSync } from 'node:fs'
+import { constants } from 'node:os'
+import type { EventData } from 'node:test'
+import { inspect, parseArgs } from 'node:util'
+import { forbidExternalAccess } from './test-hermetic.ts'
+
+export type TestEvent =
+  | { readonly kind: 'started'; readonly name: string; readonly file: string }
+  | { readonly kind: 'passed'; readonly name: string; readonly file: string }
+  /** The detail is the reason for the skip, or the error. */
+  | { readonly kind: 'skipped' | 'failed'; readonly name: string; readonly file: string; readonly detail: string }
+
+const EVENTS_DESCRIPTOR = 3
+
+let running = { name: 'loading the test files', file: '' }
+let hasEnded = false
+
+function emit(event: TestEvent): void {
+  writeSync(EVENTS_DESCRIPTOR, `${JSON.stringify(event)}\n`)
+}
+
+function failRunningTest(error: unknown): void {
+  emit({ kind: 'failed', ...running, detail: inspect(error) })
+}
+
+/**
+ * node:test installs an async hook that sees every promise, only to find the test that an uncaught error belongs to. That costs tests with
+ * a fake clock more than a quarter of their CPU time. Here uncaught errors are charged to the test that started last instead. This must
+ * run before node:test is loaded.
+ */
+function disablePromiseTracking(): void {
+  const hooks = process.getBuiltinModule('node:async_hooks')
+  const { createHook } = hooks
+  hooks.createHook = (callbacks) => createHook(Object.assign({ trackPromises: false }, callbacks))
+  process.on('uncaughtException', failRunningTest).on('unhandledRejection', failRunningTest)
+}
+
+function onPass({ name, file = '', skip, todo, details }: EventData.TestPass): void {
+  const reason = skip ?? todo ?? false
+  if (reason !== false) emit({ kind: 'skipped', name, file, detail: reason === true ? 'no reason given' : reason })
+  else if (details.type !== 'suite') emit({ kind: 'passed', name, file })
+}
+
+function onFail({ name, file = '', details: { error } }: EventData.TestFail): void {
+  // The subtests have been reported.
+  if ('failureType' in error && error.failureType === 'subtestsFailed') return
+  emit({ kind: 'failed', name, file, detail: inspect(error.cause ?? error) })
+}
+
+const { values, positionals } = parseArgs({ options: { hermetic: { type: 'boolean' } }, allowPositionals: true })
+disablePromiseTracking()
+if (values.hermetic === true) forbidExternalAccess(failRunningTest)
+// Unlike the signal itself, an exit runs the handlers that end the brokers of a test and remove its directories.
+for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  process.once(signal, () => process.exit(128 + constants.signals[signal]))
+process.once('exit', (code) => {
+  if (code === 0 && !hasEnded) failRunningTest(new Error('The process has exited before its tests have ended'))
+})
+const { run } = await import('node:test')
+run({ files: positionals, isolation: 'none' })
+  .on('test:dequeue', ({ name, file = '' }) => {
+    running = { name, file }
+    emit({ kind: 'started', name, file })
+  })
+  .on('test:pass', onPass)
+  .on('test:fail', onFail)
+  .on('test:summary', ({ success }) => {
+    hasEnded = true
+    if (!success) process.exitCode = 1
+  })
+  .resume()

@@ -1,0 +1,145 @@
+/**
+ * Assigns each `*.test.ts` to a tier, and to a process of that tier. run-tests.ts runs them.
+ *
+ * A file that an entry names by its path belongs to that entry, even if a pattern of another entry matches it. So a new test of a
+ * package is a unit test, and a new test of interop is an end-to-end test, until it is named here.
+ *
+ * Loading the code takes longer than the tests of most files, so files share processes. Which ones do is fixed here and does not depend
+ * on the number of cores. Within a tier, processes start in the order of the entries: put long ones first.
+ */
+import { globSync } from 'node:fs'
+import { dirname, matchesGlob } from 'node:path'
+
+export const ROOT = dirname(import.meta.dirname)
+
+export type TierName = 'unit' | 'simulation' | 'e2e' | 'compat'
+
+export interface Entry {
+  /** The files of an entry with a name share one process. Without a name, each file has its own. */
+  readonly name?: string
+  /** Paths and patterns, without `.test.ts`. */
+  readonly files: readonly string[]
+  /** How much of a core one process uses on average, with its children. Default: 1. */
+  readonly cores?: number
+}
+
+export interface TestProcess {
+  readonly name: string
+  readonly files: readonly string[]
+  readonly cores: number
+}
+
+const BROKER = 'packages/broker/src'
+
+function within(folder: string, ...names: readonly string[]): string[] {
+  return names.map((name) => `${folder}/${name}`)
+}
+
+/** Fastest first. */
+export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
+  // No child process and no other host, which test-hermetic.ts enforces.
+  unit: [
+    { name: 'client', files: ['packages/client/src/**/*'] },
+    { name: 'broker: log', files: [`${BROKER}/{log,testing}/**/*`] },
+    { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share}/**/*`] },
+    { name: 'broker: whole', files: [`${BROKER}/*`] },
+    { name: 'broker: partitions, metadata', files: [`${BROKER}/{partition,metadata}/**/*`] },
+    { name: 'broker: requests', files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata)/**/*`] },
+    { name: 'cli, console, nestjs', files: ['packages/{cli,console,nestjs}/src/**/*'] },
+    { name: 'protocol', files: ['packages/protocol/src/**/*'] },
+    { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
+    {
+      name: 'tools',
+      files: [
+        'packages/bench/src/**/*',
+        'scripts/*',
+        ...within(
+          'interop',
+          'authorizer/authorizer',
+          'faults/ledger',
+          'foreign/said',
+          'growth/snapshot',
+          'hosts/tally',
+        ),
+        ...within('interop', 'hosts/verdict', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
+        ...within('interop', 'production', 'queues/queue-ledger', 'same-lines', 'schemas/recorded', 'sync-trace'),
+        ...within('interop', 'tools/tool-output', 'transcript', 'debian'),
+      ],
+    },
+  ],
+  // Seeded faults in simulated time.
+  simulation: [
+    { files: within('packages/simulator/src', 'planted/planted') },
+    { name: 'simulator', files: ['packages/simulator/src/**/*'] },
+    { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },
+  ],
+  // Real processes, sockets and time. Needs only Node, a shell and git.
+  e2e: [
+    { files: ['interop/**/*', 'examples/*'], cores: 0.6 },
+    {
+      files: [
+        ...within(BROKER, 'main', 'process-cluster', 'process-console'),
+        ...within('packages/bench/src', 'start-budget'),
+        ...within('scripts', 'tidy', 'reference', 'console-schemas'),
+      ],
+      cores: 0.6,
+    },
+    {
+      name: 'child processes',
+      files: [
+        ...within('packages/base/src', 'disk/node-disk', 'network/node-network', 'process/end-process'),
+        ...within('packages/cli/src', 'completion', 'run'),
+        ...within('packages/bench/src', 'child', 'run'),
+        'packages/client/src/producer/missing-codec',
+        'packages/ottla/src/code-cache',
+        'packages/protocol/src/records/crc32c',
+        ...within('scripts', 'docs', 'run-tests'),
+      ],
+    },
+  ],
+  // Needs other programs (interop/debian.ts), or the npm registry.
+  compat: [
+    { files: within('interop', 'console', 'package', 'round-trip'), cores: 1 },
+    {
+      files: [
+        ...within('interop', 'groups', 'etcd/cluster-faults', 'secured/secured', 'transactions/kills', 'growth/growth'),
+        ...within('interop/etcd', 'cluster', 'faults', 'broker', 'accounts', 'store', 'went-back'),
+        ...within('interop', 'secrets', 'logins/logins', 'transactions/transactions', 'crash', 'share-groups', 'sync'),
+        ...within('interop', 'container', 'oauth', 'sasl', 'tls', 'new-topics', 'nearest-replica', 'cli-top'),
+        ...within('interop', 'hosts/hosts', 'transactions/ottla-client', 'kubernetes', 'monitoring', 'key-stores'),
+        'packages/bench/src/generators',
+      ],
+      cores: 0.5,
+    },
+  ],
+}
+
+export const TIER_NAMES = Object.keys(TIERS) as TierName[]
+
+/** All test files, relative to the root. Those of examples/programs are examples, which interop/example-programs.test.ts runs. */
+export function testFiles(): string[] {
+  const exclude = (path: string): boolean => /(^|\/)node_modules$|^examples\/programs$/.test(path)
+  return globSync('**/*.test.ts', { cwd: ROOT, exclude }).toSorted()
+}
+
+/** The entries that claim the file. test-tiers.test.ts checks that each file has exactly one. */
+export function entriesOf(file: string): Entry[] {
+  const entries = Object.values(TIERS).flat()
+  const path = file.replace(/\.test\.ts$/, '')
+  const naming = entries.filter(({ files }) => files.includes(path))
+  if (naming.length > 0) return naming
+  return entries.filter(({ files }) => files.some((pattern) => pattern.includes('*') && matchesGlob(path, pattern)))
+}
+
+/** The processes that run those of the files that belong to the tier, in the order in which they start. */
+export function processesOf(tier: TierName, files: readonly string[]): TestProcess[] {
+  const byEntry = Map.groupBy(files, (file) => entriesOf(file)[0])
+  return TIERS[tier].flatMap((entry) => {
+    const { name, cores = 1 } = entry
+    const own = byEntry.get(entry) ?? []
+    if (name !== undefined) return own.length === 0 ? [] : [{ name, files: own, cores }]
+    const rankOf = (file: string): number => entry.files.indexOf(file.replace(/\.test\.ts$/, ''))
+    const ranked = own.toSorted((left, right) => rankOf(left) - rankOf(right))
+    return ranked.map((file) => ({ name: file, files: [file], cores }))
+  })
+}
