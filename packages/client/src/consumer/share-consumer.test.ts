@@ -21,7 +21,7 @@ type Refusal = { readonly whole: ErrorName } | { readonly partition: ErrorName }
 
 /** A broker that gives three records to the first session, and one more to each later one. */
 async function world() {
-  const { broker, time, open } = await fakeCluster()
+  const { broker, time, open } = await fakeCluster({ partitions: 2 })
   const coordinator = { nodeId: 1, host: 'broker', port: 9092, errorCode: 0 }
   broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
     coordinators: coordinatorKeys.map((key) => ({ key, ...coordinator })),
@@ -74,7 +74,7 @@ async function world() {
     for (const one of held) one.resolve(null)
     await settled(time, consumer.leave(), 6_000)
   }
-  return { time, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
+  return { time, broker, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
 }
 
 test('a commit rejects for what was refused since the last one, also if that was under way', async () => {
@@ -156,4 +156,28 @@ test('a record whose lock could not be renewed does not begin after its end', as
   assert.deepEqual(begun, [0])
   stop.abort(new Error('enough'))
   await assert.rejects(settled(it.time, handled, 1_000), /enough/)
+})
+
+test('acknowledging a record of a revoked partition does not leave that partition in the session', async () => {
+  await using it = await world()
+  const record = await it.next()
+  it.broker.on(ShareGroupHeartbeat, ({ memberId }) => {
+    const assignment = { topicPartitions: [{ topicId: TOPIC_ID, partitions: [1] }] }
+    return { errorCode: 0, memberId, memberEpoch: 2, heartbeatIntervalMs: 5_000, assignment }
+  })
+  const session = new Set([0])
+  it.broker.on(ShareFetch, async ({ topics, forgottenTopicsData, maxWaitMs }) => {
+    for (const { partitionIndex } of topics.flatMap(({ partitions }) => partitions)) session.add(partitionIndex)
+    for (const partition of forgottenTopicsData.flatMap(({ partitions }) => partitions)) session.delete(partition)
+    await it.time.sleep(maxWaitMs)
+    return { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [], responses: [] }
+  })
+  // Acknowledgements go with a fetch only while the application waits for a record. Two records are buffered.
+  const records = it.consumer.records()
+  void Promise.allSettled([records.next(), records.next(), records.next()])
+  await it.time.run(6_000)
+  assert.deepEqual([...session], [1])
+  record.accept()
+  await it.time.run(2_000)
+  assert.deepEqual([...session], [1])
 })

@@ -166,7 +166,10 @@ export class ShareSession {
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
     const said = isNew ? null : this.#take()
     const added = partitions.filter((one) => !this.#known.has(keyOf(one)))
-    const forgotten = [...this.#known].filter(([key]) => !now.has(key)).map(([, place]) => place)
+    // Acknowledgements add their partition to the session. Unless it is forgotten again, the broker locks records that no handler gets.
+    const named = new Map(this.#known)
+    for (const { place } of said?.acknowledgements.batches() ?? []) named.set(keyOf(place), place)
+    const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
       maxWaitMs: recordsMax > 0 ? WAIT_MS : 0,
