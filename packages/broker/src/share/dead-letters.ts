@@ -22,12 +22,13 @@ import { LATE_LEASE } from '../log/read-lease.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { WithProbes } from '../probes/probes.ts'
 import type { GivenUp } from './in-flight-records.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionId } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
 
-export interface DeadLetterParts {
+export interface DeadLetterParts extends WithProbes {
   readonly brokerId: number
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
@@ -78,10 +79,11 @@ export class DeadLetters {
 
   /** Never rejects. */
   async write(source: Source, givenUp: readonly GivenUp[]): Promise<void> {
-    const { settings, logger, counts } = this.#parts
+    const { settings, logger, counts, probes } = this.#parts
     const { groupId } = source.id
     const { deadLetterTopic: name, copiesDeadLetters } = settings(groupId)
     if (name === '') return
+    probes?.reach('dead-letter-begun')
     const size = givenUp.reduce((sum, { first, last }) => sum + last - first + 1, 0)
     try {
       const topic = await this.#topicOf(name)
@@ -99,6 +101,7 @@ export class DeadLetters {
       }
       if (letters.length > 0) await this.#store(topic, source, letters)
       counts.written += size
+      probes?.reach('dead-letter-written')
     } catch (error) {
       counts.failed += size
       const from = { group: groupId, topic: source.partition.topicName, partition: source.partition.index }

@@ -98,8 +98,8 @@ export interface LogBatch {
  * into one record of `__share_group_state`, which takes a megabyte: 50,000 batches.
  */
 const SPANS_MAX = 30_000
-/** Records that come due in the middle make further spans. With so many, only those at the front are delivered. */
-const SPANS_MAX_IN_ALL = 45_000
+/** Records that come due in the middle make further spans. At this multiple of the bound, only those at the front are delivered. */
+const OVERFULL_FACTOR = 1.5
 
 const FREE: Omit<Delivery, 'deliveryCount'> = {
   state: 'available',
@@ -127,8 +127,16 @@ interface Acquiring {
   room: number
 }
 
+export interface InFlightOptions {
+  /** False if the records are not stored like this. */
+  readonly isStored?: boolean
+  /** Default: `SPANS_MAX`. */
+  readonly spansMax?: number | undefined
+}
+
 export class InFlightRecords {
   readonly #spans: RecordSpans
+  readonly #spansMax: number
   /** NaN if it is not known what is stored: the outcome of a write was not heard. */
   #storedStart: number
   #isWriting = false
@@ -140,8 +148,11 @@ export class InFlightRecords {
   #firstLockEndMs = Infinity
   #lastTotals: SpanTotals
 
-  /** `isStored` is false if the records are not stored like this. */
-  constructor({ startOffset, batches }: StoredRecords, { isStored = true }: { readonly isStored?: boolean } = {}) {
+  constructor(
+    { startOffset, batches }: StoredRecords,
+    { isStored = true, spansMax = SPANS_MAX }: InFlightOptions = {},
+  ) {
+    this.#spansMax = spansMax
     this.#spans = new RecordSpans(startOffset)
     this.#lastTotals = totalsOf(this.#spans)
     this.#storedStart = isStored ? startOffset : Number.NaN
@@ -179,7 +190,7 @@ export class InFlightRecords {
 
   /** Whether a consumer may acquire records, if the log has them. */
   mayAcquire({ recordsInFlightMax }: DeliveryRules, nowMs: number): boolean {
-    return this.nextOffset(nowMs) < this.endOffset || (!this.#isFull && this.#totals.inFlight < recordsInFlightMax)
+    return this.nextOffset(nowMs) < this.endOffset || (!this.isFull && this.#totals.inFlight < recordsInFlightMax)
   }
 
   /** When the next delayed records may be due, in wall ms. Infinity: there are none. */
@@ -194,12 +205,13 @@ export class InFlightRecords {
     this.#spans.changeAll((span) => (span.dueMs === -Infinity ? span : { ...span, dueMs: -Infinity }))
   }
 
-  get #isFull(): boolean {
-    return this.#spans.all.length >= SPANS_MAX
+  /** Whether there are too many spans to take new records. */
+  get isFull(): boolean {
+    return this.#spans.all.length >= this.#spansMax
   }
 
   get #isOverfull(): boolean {
-    return this.#spans.all.length >= SPANS_MAX_IN_ALL
+    return this.#spans.all.length >= this.#spansMax * OVERFULL_FACTOR
   }
 
   get counts(): RecordCounts {
@@ -290,7 +302,7 @@ export class InFlightRecords {
   /** Makes new records of a batch of the log available, as many as may be taken. Returns whether there are any. */
   #appendNew(last: number, acquiring: Acquiring): boolean {
     const { taking, rules, room } = acquiring
-    if (room <= 0 || this.#isFull) return false
+    if (room <= 0 || this.isFull) return false
     const max = taking.isExact ? room : rules.recordsInFlightMax
     const count = taking.allow(0, { run: 0, size: Math.min(last - this.endOffset + 1, max) })
     if (count === 0) return false
@@ -325,7 +337,7 @@ export class InFlightRecords {
     const known = Math.min(last, this.endOffset - 1)
     if (first <= known) this.#spans.change(first, known, (span) => (span.state === 'available' ? change(span) : span))
     if (last < this.endOffset) return true
-    if (this.#isFull) return false
+    if (this.isFull) return false
     this.#spans.append(last, isNew)
     return true
   }

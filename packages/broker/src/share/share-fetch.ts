@@ -13,6 +13,7 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE, type WhenFull } from '../log/read-lease.ts'
 import { SMALL_BLOCK_BYTES } from '../log/segment/open-segments.ts'
+import type { WithProbes } from '../probes/probes.ts'
 import type { LogBatch } from './in-flight-records.ts'
 import { batchesWith, endOf, logBatches } from './log-batches.ts'
 import type { ShareCounters } from './share-counters.ts'
@@ -42,7 +43,7 @@ export interface ShareFetchResult {
   readonly acquired: readonly AcquiredRange[]
 }
 
-export interface ShareFetchParts {
+export interface ShareFetchParts extends WithProbes {
   readonly counters: Pick<ShareCounters, 'fetchedShare' | 'acquireMs'>
   readonly replyBytes: ByteBudget
   readonly clock: Clock
@@ -204,7 +205,8 @@ export class ShareFetchOperation {
   }
 
   async #readAll(begun: readonly Begun[]): Promise<Found[]> {
-    const maxBytes = Math.max(0, Math.floor(this.#limitBytes / begun.length))
+    const isOneBatch = this.#parts.probes?.buggify('share-fetch-one-batch') === true
+    const maxBytes = isOneBatch ? 1 : Math.max(0, Math.floor(this.#limitBytes / begun.length))
     const reading = begun.map((one, i) => this.#read(one, { maxBytes, minOneBatch: i === 0, whenFull: 'skip' }))
     const found = (await Promise.all(reading)).filter((one) => one !== null)
     const [first] = begun

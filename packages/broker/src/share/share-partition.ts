@@ -14,6 +14,7 @@ import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition, Reader } from '../partition/partition.ts'
+import type { WithProbes } from '../probes/probes.ts'
 import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import type { DueTimes, Look } from './due-times.ts'
@@ -25,7 +26,7 @@ import type { SharePartitionId, SharePersister } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
 import type { AcquiredRange, Acquisition } from './taking.ts'
 
-export interface SharePartitionOptions {
+export interface SharePartitionOptions extends WithProbes {
   readonly id: SharePartitionId
   readonly partition: Partition
   readonly persister: SharePersister
@@ -144,9 +145,10 @@ export class SharePartition implements PartitionListener {
   }
 
   async #load(): Promise<void> {
-    const { clock, counters } = this.#options
+    const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
+    probes?.reach('share-load-begun')
     const loaded = await this.#read().catch(errorOf)
     if (this.#error !== null) return
     if (typeof loaded === 'string') return this.#end(toldError(loaded))
@@ -155,30 +157,33 @@ export class SharePartition implements PartitionListener {
     if (this.#error !== null) return
     if (error !== null) return this.#end(toldError(error))
     this.#records = loaded
+    probes?.reach('share-state-loaded')
     counters.loadMs.record(clock.monotonicMs() - beganMs)
     if (this.#isLeaving) return this.close()
     this.wake()
   }
 
   async #read(): Promise<InFlightRecords> {
-    const { persister, settings, clock } = this.#options
+    const { persister, settings, clock, probes } = this.#options
     const { id, partition } = this
+    const spansMax = probes?.knob('share-spans-max')
     const { stateEpoch, startOffset, writerEpoch, batches } = await persister.read(id, this.#leaderEpoch)
     this.#stateEpoch = stateEpoch
+    probes?.reach('share-state-read')
     if (startOffset < 0) {
       const found = await initialOffset(partition, settings().offsetReset, clock)
-      return new InFlightRecords({ startOffset: found, batches }, { isStored: false })
+      return new InFlightRecords({ startOffset: found, batches }, { isStored: false, spansMax })
     }
     const { logEndOffset, log } = partition
     const end = log.leaderEpochs.endOffsetFor(writerEpoch, logEndOffset)?.endOffset ?? logEndOffset
     const isWhole = startOffset <= end && batches.every(({ lastOffset }) => lastOffset < end)
-    if (isWhole) return new InFlightRecords({ startOffset, batches })
+    if (isWhole) return new InFlightRecords({ startOffset, batches }, { spansMax })
     // An unclean election has lost records. Others have their offsets, or will get them, and nobody has seen those.
     const left = batches.filter(({ firstOffset }) => firstOffset < end)
     const cut = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
     const start = Math.min(startOffset, end)
     await persister.initialize(id, { stateEpoch, startOffset: start })
-    return new InFlightRecords({ startOffset: start, batches: cut }, { isStored: false })
+    return new InFlightRecords({ startOffset: start, batches: cut }, { isStored: false, spansMax })
   }
 
   /** Called by the partition when there are more records, or when another broker leads. */
@@ -194,6 +199,7 @@ export class SharePartition implements PartitionListener {
     if (!hasLedSince || isOffline) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
     if (this.#records === null || logStartOffset <= this.#records.startOffset) return
+    this.#options.probes?.reach('share-log-start-passed')
     this.#records.logStartsAt(logStartOffset)
     this.#changed()
   }
@@ -253,6 +259,8 @@ export class SharePartition implements PartitionListener {
     const lockEndMs = this.#options.clock.monotonicMs() + settings.lockMs
     const acquired = this.#records!.acquire(read, { ...wanted, lockEndMs }, settings)
     for (const { first, last } of acquired) this.#options.counters.rangeRecords.record(last - first + 1)
+    if (acquired.length > 0) this.#options.probes?.reach('share-records-acquired')
+    if (this.#records!.isFull) this.#options.probes?.reach('share-spans-full')
     this.#changed()
     return acquired
   }
@@ -266,7 +274,11 @@ export class SharePartition implements PartitionListener {
     if (isRenewal && !rules.mayRenew) return 'INVALID_RECORD_STATE'
     const lockEndMs = this.#options.clock.monotonicMs() + rules.lockMs
     const result = this.#records.acknowledge(memberId, batches, { lockEndMs, rules })
-    if (result !== 'done' && result !== 'to be stored') return result
+    if (result !== 'done' && result !== 'to be stored') {
+      this.#options.probes?.reach('share-ack-rejected')
+      return result
+    }
+    if (isRenewal) this.#options.probes?.reach('share-lock-renewed')
     for (const batch of batches) this.#options.counters.count(batch)
     if (result === 'done') return null
     const { promise, resolve } = deferred<ErrorName | null>()
@@ -336,7 +348,8 @@ export class SharePartition implements PartitionListener {
   }
 
   async #write(records: InFlightRecords): Promise<ErrorName | null> {
-    const { persister, clock, settings } = this.#options
+    const { persister, clock, settings, probes } = this.#options
+    probes?.reach('share-write-begun')
     this.#isWriting = true
     const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
     const changes = { ...epochs, ...records.beginWrite() }
@@ -349,6 +362,7 @@ export class SharePartition implements PartitionListener {
     ).then(() => null, errorOf)
     this.lastWrite = write
     const error = await write
+    probes?.reach(error === null ? 'share-write-stored' : 'share-write-failed')
     this.#isWriting = false
     records.endWrite(error === null, clock.monotonicMs(), settings())
     return error
@@ -390,7 +404,9 @@ export class SharePartition implements PartitionListener {
     }
     const nowMs = this.#options.clock.monotonicMs()
     if (this.#records === null || this.#records.expiryMs > nowMs) return
-    this.#options.counters.lockTimeouts += this.#records.expire(nowMs, this.#options.settings())
+    const expired = this.#records.expire(nowMs, this.#options.settings())
+    if (expired > 0) this.#options.probes?.reach('share-lock-expired')
+    this.#options.counters.lockTimeouts += expired
     this.#changed()
   }
 

@@ -3,6 +3,7 @@ import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { Partition } from '../partition/partition.ts'
+import type { WithProbes } from '../probes/probes.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import { DueTimes } from './due-times.ts'
 import type { ShareCounters } from './share-counters.ts'
@@ -10,7 +11,7 @@ import { SharePartition } from './share-partition.ts'
 import type { SharePersister } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
 
-export interface SharePartitionsOptions {
+export interface SharePartitionsOptions extends WithProbes {
   readonly persister: SharePersister
   readonly settings: (groupId: string) => ShareSettings
   /** `share.delivery.delay.ms` */
@@ -46,7 +47,7 @@ export class SharePartitions {
     }
     known?.close()
     const key = `${topicId}:${index}`
-    const { persister, settings, delayMs, deadLetters, counters, clock, timers } = this.#options
+    const { persister, settings, delayMs, deadLetters, counters, clock, timers, probes } = this.#options
     const opened = new SharePartition({
       id: { groupId, topicId, partition: index },
       partition,
@@ -58,6 +59,7 @@ export class SharePartitions {
       deadLetters,
       clock,
       timers,
+      probes,
       after: this.#lastWrites.get(`${groupId} ${key}`) ?? Promise.resolve(),
       onEnded: (ended) => this.#ended(ended, key),
     })

@@ -4,12 +4,13 @@
  */
 import { codecOf } from '@ottla/protocol/records/compression.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import { ShareMachine } from './share-machine.ts'
 
 export const SHARE_STATE_TOPIC = '__share_group_state'
 
-export interface ShareCoordinatorParts extends CoordinatorParts {
+export interface ShareCoordinatorParts extends CoordinatorParts, WithProbes {
   readonly partitions: CoordinatorParts['partitions'] & {
     deleteRecords(partition: Partition, offset: number): Promise<number>
   }
@@ -45,12 +46,13 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
   }
 
   async #deleteRecords(index: number, neededOffset: number): Promise<void> {
-    const { partitions, logger } = this.#parts
+    const { partitions, logger, probes } = this.#parts
     const topicId = this.topic.image?.id
     const partition = topicId === undefined ? undefined : partitions.find(topicId, index)
     if (!partition?.isLeader || partition.logStartOffset >= neededOffset) return
     try {
       await partitions.deleteRecords(partition, neededOffset)
+      probes?.reach('share-state-pruned')
     } catch (error) {
       logger.debug('Cannot delete old records of share groups now. It is tried again', { partition: index, error })
     }

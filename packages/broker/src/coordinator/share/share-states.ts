@@ -20,6 +20,7 @@ import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-g
 import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { NO_LEADER } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { BrokerLines } from '../runtime/broker-connections.ts'
 import type { ShareCoordinator } from './share-coordinator.ts'
 import type { WriteRequest } from './share-machine.ts'
@@ -33,7 +34,7 @@ import {
   writeStates,
 } from './share-requests.ts'
 
-export interface ShareStatesOptions {
+export interface ShareStatesOptions extends WithProbes {
   readonly brokerId: number
   readonly coordinator: ShareCoordinator
   readonly lines: Pick<BrokerLines, 'ask'>
@@ -46,6 +47,8 @@ const PAUSE_MS_MAX = 1000
 const ATTEMPTS_MAX = 20
 /** So many partitions are asked for in one request. */
 const GATHERED_MAX = 200
+/** For the simulator's branch `share-write-delayed`. */
+const DELAYED_WRITE_MS = 300
 
 const ASKED_AGAIN: ReadonlySet<string> = new Set([
   'NOT_COORDINATOR',
@@ -97,7 +100,11 @@ export class ShareStates implements Disposable {
   /** For the leader of the partition. */
   async write(id: SharePartitionId, changes: Omit<WriteRequest, 'id'>): Promise<void> {
     const { batches: stateBatches, ...fields } = changes
+    const { probes, timers } = this.#options
+    if (probes?.buggify('share-write-delayed')) await timers.sleep(DELAYED_WRITE_MS)
+    if (probes?.buggify('share-write-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     await this.#ask({ api: WriteShareGroupState, answer: writeStates }, id, { ...fields, stateBatches })
+    if (probes?.buggify('share-write-reply-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
   }
 
   async delete(id: SharePartitionId): Promise<void> {

@@ -10,6 +10,7 @@ import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../../probes/probes.ts'
 import type { LeaderOffset, LeaderOffsets } from '../../runtime/leader-offsets.ts'
 import type { Operation } from '../../runtime/state-machine.ts'
 import type { ShareStates } from '../../share/share-states.ts'
@@ -20,7 +21,7 @@ import type { GroupMachine } from '../group-machine.ts'
 import type { Initialization } from './share-group-context.ts'
 import type { StateDeletion } from './stored-partition-changes.ts'
 
-export interface ShareOffsetsOptions {
+export interface ShareOffsetsOptions extends WithProbes {
   readonly groups: GroupCoordinator
   readonly states: ShareStates
   readonly leaders: LeaderOffsets
@@ -133,11 +134,13 @@ export class ShareOffsets implements Disposable {
     startOf: (topicId: Uuid, index: number) => number,
   ): Promise<{ readonly outcomeOf: ShareOutcomes; readonly notNoted: ProtocolError | null }> {
     const done = new Map<Uuid, Set<number>>()
+    this.#options.probes?.reach('share-init-begun')
     const outcomeOf = await this.#each(partitions, async (topicId, partition) => {
       const startOffset = startOf(topicId, partition)
       await this.#options.states.initialize({ groupId, topicId, partition }, { stateEpoch, startOffset })
       addTo(done, topicId, partition)
     })
+    this.#options.probes?.reach('share-init-stored')
     const notNoted = await this.#end(groupId, (machine, ticket) =>
       machine.ofShareGroup(groupId, ticket, (group) =>
         group.endInitialization({ change, asked: partitions, done, younger }, ticket),
