@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkAttempts } from './attempt-checks.ts'
+import { type Attempt, type Job, JobHistory, RECOVERY_MS } from './job-history.ts'
+import { checkLag } from './lag-checks.ts'
+import { checkLateJobs, LATE_MS } from './late-jobs.ts'
+import { checkOutcomes, type DeadLetter } from './outcome-checks.ts'
+
+const PLACE = { topic: 'jobs', partition: 0 }
+const USED_UP: DeadLetter = { atMs: 20_000, deliveryCount: 2, isRejected: false }
+
+function attempt(outcome: Attempt['outcome'], [startMs, endMs]: [number, number]): Attempt {
+  return { worker: 'client-1', heldSinceMs: startMs, startMs, endMs, outcome }
+}
+
+function job(attempts: Attempt[], fields: Partial<Job> = {}): Job {
+  const behavior = { failures: 0, isInvalid: false, workMs: 0, isAborted: false, isFar: false }
+  return {
+    ...PLACE,
+    ...behavior,
+    id: 0,
+    topicId: 'id',
+    dueMs: 10_000,
+    stored: { offset: 0, atMs: 10_000 },
+    attempts,
+    ...fields,
+  }
+}
+
+function historyOf(one: Job, outageEndMs?: number): JobHistory {
+  const history = new JobHistory()
+  history.jobs.push(one)
+  if (outageEndMs !== undefined) history.beginOutage(0).toMs = outageEndMs
+  return history
+}
+
+function kinds(anomalies: readonly (string | null)[]): string[] {
+  return anomalies.flatMap((anomaly) => anomaly?.split(':')[0] ?? [])
+}
+
+function outcomeOf(
+  history: JobHistory,
+  { letter, logStart = 0 }: { letter?: DeadLetter | null; logStart?: number } = {},
+): string[] {
+  const letters = letter === null ? null : new Map(letter === undefined ? [] : [[0, letter]])
+  return kinds(
+    checkOutcomes(history, { jobs: history.jobs, deliveriesMax: 2, letters, logStartOffset: () => logStart }),
+  )
+}
+
+test('a job must not start early, or at all if its transaction has aborted', () => {
+  assert.deepEqual(kinds(checkAttempts(historyOf(job([attempt('accepted', [10_000, 10_001])])))), [])
+  assert.deepEqual(kinds(checkAttempts(historyOf(job([attempt('accepted', [9_990, 10_001])])))), ['early'])
+  const aborted = job([attempt('accepted', [10_000, 10_001])], { isAborted: true })
+  assert.deepEqual(kinds(checkAttempts(historyOf(aborted))), ['aborted job'])
+})
+
+test('only an outage since the first delivery excuses that a job runs twice at once', () => {
+  const twice = job([attempt('accepted', [10_000, 19_000]), attempt('accepted', [15_000, 16_000])])
+  assert.deepEqual(kinds(checkAttempts(historyOf(twice, 9_999 - RECOVERY_MS))), ['twice at once'])
+  assert.deepEqual(kinds(checkAttempts(historyOf(twice, 10_000))), [])
+})
+
+test('an accepted job comes again only if its worker was killed before it could acknowledge', () => {
+  const again = job([attempt('accepted', [10_000, 10_100]), attempt('accepted', [15_000, 16_000])])
+  const [soon, later] = [10_200, 14_000].map((fromMs) => {
+    const history = historyOf(again)
+    history.addKill('client-1', { fromMs, toMs: fromMs })
+    return kinds(checkAttempts(history))
+  })
+  assert.deepEqual([soon, later], [[], ['redelivered']])
+})
+
+test('a job is archived only after handlers have seen its deliveries, unless an outage took some', () => {
+  const failed = attempt('released', [10_000, 10_001])
+  assert.deepEqual(outcomeOf(historyOf(job([failed, failed])), { letter: USED_UP }), [])
+  assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])
+  assert.deepEqual(outcomeOf(historyOf(job([failed]), 10_000), { letter: USED_UP }), [])
+  assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: null }), ['lost'])
+})
+
+test('no outage excuses a job that is neither accepted nor a dead letter', () => {
+  assert.deepEqual(outcomeOf(historyOf(job([]), 10_000)), ['lost'])
+  assert.deepEqual(outcomeOf(historyOf(job([attempt('rejected', [10_000, 10_001])]), 10_000)), ['no dead letter'])
+  assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
+})
+
+test('jobs are late if more of them wait beside a starved worker than others may prefetch', () => {
+  const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
+  const starvation = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS, prefetchedMax: 1 }
+  assert.deepEqual(kinds(checkLateJobs(jobs, [starvation])), ['late'])
+  assert.deepEqual(checkLateJobs(jobs, [{ ...starvation, prefetchedMax: 2 }]), [])
+  assert.deepEqual(checkLateJobs(jobs, [{ ...starvation, atMs: starvation.atMs - 1 }]), [])
+})
+
+test('the lag of a drained partition counts the jobs that are not due, and no others', () => {
+  const jobs = [job([], { isFar: true }), job([attempt('accepted', [10_000, 10_001])])]
+  const outcomes = [0, 1, 2, undefined].map((lag) => kinds([checkLag(jobs, { ...PLACE, lag })]))
+  assert.deepEqual(outcomes, [['wrong lag'], [], ['stalled'], ['stalled']])
+})

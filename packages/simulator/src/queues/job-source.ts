@@ -1,0 +1,163 @@
+/** The producers of a run: single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job says how its handler behaves. */
+import type { Random } from '@ottla/base/random.ts'
+import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
+import { Producer, type ProducerRecord } from '@ottla/client/producer/producer.ts'
+import { isAt, type Place } from '../workloads/workload.ts'
+import type { Job } from './job-history.ts'
+import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-context.ts'
+import type { StopBudget } from './stop-budget.ts'
+
+type Behavior = Pick<Job, 'failures' | 'isInvalid' | 'workMs'>
+
+const WEEK_MS = 7 * 24 * 3_600_000
+const NEAR_DELAY_MS_MAX = 8_000
+const SCHEDULE_MS_MAX = 15_000
+const BACKLOG_JOBS_MAX = 40
+const BACKLOG_ONE_IN = 20
+const TRANSACTION_JOBS_MAX = 3
+const TRANSACTION_TIMEOUT_MS = 4_000
+const INSTANT: Behavior = { failures: 0, isInvalid: false, workMs: 0 }
+
+export class JobSource {
+  readonly #context: QueueContext
+  readonly #stops: StopBudget
+  readonly #random: Random
+  readonly #producer: Producer
+  readonly #sends: Promise<void>[] = []
+
+  constructor(context: QueueContext, stops: StopBudget) {
+    this.#context = context
+    this.#stops = stops
+    this.#random = context.trial.random('jobs')
+    this.#producer = this.#newProducer({})
+  }
+
+  /** Resolves when the load has ended, and every job has its outcome. */
+  async run(): Promise<void> {
+    const { jobs } = this.#context.plan
+    this.#sendSchedule()
+    if (jobs.hasTransactions) this.#sends.push(this.#sendTransactions())
+    const random = this.#random
+    let isBacklog = jobs.hasBacklogs
+    do {
+      const count = 1 + (isBacklog ? random.below(BACKLOG_JOBS_MAX) : 0)
+      const topic = this.#context.cluster.image.topicsByName.has(EXTRA) && random.below(3) === 0 ? EXTRA : JOBS
+      if (isBacklog) this.#context.trial.log(`a backlog of ${count} jobs is sent to ${topic}`)
+      for (let i = 0; i < count; i++) this.#send(this.#drawJob(topic))
+      isBacklog = jobs.hasBacklogs && random.below(BACKLOG_ONE_IN) === 0
+    } while (await pause(this.#context, random.below(jobs.pauseMsMax)))
+    await Promise.all(this.#sends)
+    await this.#producer.close()
+  }
+
+  #newProducer(options: { transactionalId?: string; transactionTimeoutMs?: number }): Producer {
+    const { client, plan } = this.#context
+    return new Producer(client, {
+      ...options,
+      autoCreateTopics: false,
+      ...(!plan.jobs.hasBatches && { batchBytesMax: 1 }),
+    })
+  }
+
+  #drawJob(topic: string): Job {
+    const { cluster, history, plan } = this.#context
+    const place = this.#drawPlace(topic)
+    const nowMs = cluster.time.monotonicMs()
+    const delayed = history.jobs.filter((job) => job.dueMs > nowMs && isAt(place)(job))
+    const isDelayed = delayed.length < plan.jobs.delayedMax && this.#random.below(4) === 0
+    const isFar = isDelayed && plan.jobs.hasFarDelays && topic === JOBS && this.#random.below(4) === 0
+    const delayMs = isFar ? WEEK_MS : isDelayed ? 1 + this.#random.below(NEAR_DELAY_MS_MAX) : 0
+    return this.#add(place, { ...this.#drawBehavior(), delayMs })
+  }
+
+  #drawPlace(topic: string): Place {
+    const { partitions } = this.#context.cluster.image.topicsByName.get(topic)!
+    return { topic, partition: this.#random.below(partitions.length) }
+  }
+
+  #drawBehavior(): Behavior {
+    const { handlers, group } = this.#context.plan
+    const random = this.#random
+    const oneIn = (count: number): boolean => random.below(count) === 0
+    let workMs = random.below(handlers.areSlow ? 400 : 4)
+    if (handlers.areLong && oneIn(10)) workMs = random.below(3 * group.lockMs)
+    if (handlers.mayHang && oneIn(30)) workMs = Infinity
+    let failures = handlers.mayFail && oneIn(3) ? 1 + random.below(group.deliveriesMax - 1) : 0
+    if (handlers.hasPoison && oneIn(15)) failures = Infinity
+    const isInvalid = handlers.hasPoison && oneIn(15)
+    return { workMs, isInvalid, failures: this.#stops.allowsFailures ? failures : 0 }
+  }
+
+  /** The due times are in random order. As with cron, many jobs may have the same one. One undelayed job follows them. */
+  #sendSchedule(): void {
+    const { plan, trial } = this.#context
+    const { schedule, hasFarDelays } = plan.jobs
+    if (schedule.count === 0) return
+    const random = trial.random('schedule')
+    const times = trial.pick('schedule:due-times', [schedule.count, 1, 4])
+    const delaysMs = Array.from({ length: times }, () => 1 + random.below(SCHEDULE_MS_MAX))
+    const place = { topic: SCHEDULED, partition: 0 }
+    for (let i = 0; i < schedule.count; i++) {
+      const delayMs = hasFarDelays && random.below(2) === 0 ? WEEK_MS : delaysMs[random.below(times)]!
+      this.#send(this.#add(place, { ...INSTANT, delayMs }))
+    }
+    this.#send(this.#add(place, { ...INSTANT, delayMs: 0 }))
+    trial.log(`${schedule.count} jobs are scheduled`)
+  }
+
+  async #sendTransactions(): Promise<void> {
+    const { plan, trial } = this.#context
+    const producer = this.#newProducer({ transactionalId: 'jobs', transactionTimeoutMs: TRANSACTION_TIMEOUT_MS })
+    while (await pause(this.#context, this.#random.below(2 * plan.jobs.pauseMsMax))) {
+      const isAborted = this.#random.below(5) === 0
+      const jobs = Array.from({ length: 1 + this.#random.below(TRANSACTION_JOBS_MAX) }, () => {
+        return this.#add(this.#drawPlace(JOBS), { ...this.#drawBehavior(), delayMs: 0, isAborted })
+      })
+      const committed = producer.transaction(async (transaction) => {
+        const results = await Promise.all(jobs.map((job) => transaction.send(job.topic, this.#recordOf(job))))
+        if (isAborted) throw new Error('The application aborts the transaction')
+        return results
+      })
+      const results = await committed.catch(() => [])
+      for (const [i, { offset }] of results.entries()) this.#stored(jobs[i]!, offset)
+      trial.count(results.length > 0 ? 'jobs committed' : 'jobs aborted')
+    }
+    await producer.close()
+  }
+
+  #add(place: Place, { delayMs, ...rest }: Behavior & { delayMs: number; isAborted?: boolean }): Job {
+    const { cluster, history } = this.#context
+    const job: Job = {
+      ...place,
+      id: history.jobs.length,
+      topicId: cluster.image.topicsByName.get(place.topic)!.id,
+      dueMs: cluster.time.monotonicMs() + delayMs,
+      isFar: delayMs === WEEK_MS,
+      isAborted: false,
+      ...rest,
+      attempts: [],
+      stored: null,
+    }
+    history.jobs.push(job)
+    return job
+  }
+
+  #recordOf({ id, partition, dueMs }: Job): ProducerRecord {
+    const { time } = this.#context.cluster
+    const delayMs = Math.round(dueMs - time.monotonicMs())
+    const headers = delayMs > 0 ? [{ key: DELIVER_AT_HEADER, value: String(time.wallMs() + delayMs) }] : []
+    return { partition, value: String(id), headers }
+  }
+
+  #send(job: Job): void {
+    const sent = this.#producer.send(job.topic, this.#recordOf(job)).then(
+      ({ offset }) => this.#stored(job, offset),
+      (error: Error) => this.#context.trial.log(`job ${job.id} is not acknowledged: ${error.message}`),
+    )
+    this.#sends.push(sent)
+  }
+
+  #stored(job: Job, offset: number): void {
+    job.stored = { offset, atMs: this.#context.cluster.time.monotonicMs() }
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Checks what has become of each job at the end of a run. A handler has accepted it, or the group has archived it: after a rejection, or
+ * after handlers have seen all its deliveries. An archived job has a dead letter if the group has a topic for them. Pure.
+ */
+import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
+
+export interface DeadLetter {
+  readonly atMs: number
+  readonly deliveryCount: number
+  readonly isRejected: boolean
+}
+
+export interface FinalState {
+  /** `share.delivery.count.limit` */
+  readonly deliveriesMax: number
+  /** The first dead letter of each job, by its id. Null if the group has no topic for them. */
+  readonly letters: ReadonlyMap<number, DeadLetter> | null
+  readonly logStartOffset: (job: Job) => number
+}
+
+/** `jobs` are acknowledged, and in partitions where the group has finished all that is due. */
+export function checkOutcomes(
+  history: JobHistory,
+  { jobs, ...state }: FinalState & { jobs: readonly Job[] },
+): string[] {
+  return jobs.map((job) => checkOutcome(history, job, state)).filter((anomaly) => anomaly !== null)
+}
+
+function checkOutcome(history: JobHistory, job: Job, state: FinalState): string | null {
+  const { deliveriesMax, letters } = state
+  const letter = letters?.get(job.id)
+  const name = `${jobName(job)}, after ${job.attempts.length} of ${deliveriesMax} attempts,`
+  if (letter !== undefined) return checkLetter(history, { job, letter, deliveriesMax, name })
+  if (hasOutcome(job, 'accepted')) return null
+  const isArchived = hasOutcome(job, 'rejected') || job.attempts.length >= deliveriesMax
+  if (isArchived && letters === null) return null
+  if (!isArchived && job.stored!.offset < state.logStartOffset(job)) {
+    return `expired: ${name} was deleted from the log without a dead letter`
+  }
+  if (job.isFar) return null
+  if (isArchived) return `no dead letter: ${name} is archived without one`
+  if (letters === null && mayHaveLostDeliveries(history, job, Infinity)) return null
+  return `lost: ${name} is finished for the group, but neither accepted nor a dead letter`
+}
+
+function checkLetter(
+  history: JobHistory,
+  { job, letter, deliveriesMax, name }: { job: Job; letter: DeadLetter; deliveriesMax: number; name: string },
+): string | null {
+  if (letter.isRejected) {
+    return hasOutcome(job, 'rejected') ? null : `wrong dead letter: ${name} was rejected by no handler`
+  }
+  if (letter.deliveryCount < deliveriesMax) {
+    return `wrong dead letter: ${name} was archived at delivery ${letter.deliveryCount}`
+  }
+  if (mayHaveLostDeliveries(history, job, letter.atMs)) return null
+  if (hasOutcome(job, 'accepted')) return `wrong dead letter: ${name} was accepted`
+  if (job.attempts.length > deliveriesMax) return `too many attempts: ${name} was archived`
+  return job.attempts.length < deliveriesMax ? `unseen deliveries: ${name} was archived` : null
+}
+
+/** A delivery to a worker that is killed, or that does not get the reply, counts although no handler has seen it. */
+function mayHaveLostDeliveries(history: JobHistory, { dueMs }: Job, untilMs: number): boolean {
+  return history.isDisturbed(dueMs, untilMs) || history.hasKill(dueMs, untilMs)
+}

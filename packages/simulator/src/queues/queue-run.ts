@@ -1,0 +1,208 @@
+/**
+ * One run of a share group as a job queue. The load runs first with faults, and then without, so that lasting effects of a fault show.
+ * Then the queue must drain, and the checkers compare what handlers have seen with what the cluster has stored.
+ */
+import { listGroupOffsets } from '@ottla/client/admin.ts'
+import { mistakeIn } from '../checkers/log-lines.ts'
+import { SimulatedCluster } from '../cluster.ts'
+import { clusterFaults } from '../faults/cluster-faults.ts'
+import { FaultSchedule } from '../faults/fault-schedule.ts'
+import { paceOf } from '../pace.ts'
+import type { Trial } from '../search/trial.ts'
+import { isAt, nameOf } from '../workloads/workload.ts'
+import { checkAttempts } from './attempt-checks.ts'
+import { type Job, JobHistory } from './job-history.ts'
+import { JobSource } from './job-source.ts'
+import { EXPOSING } from './known-faults.ts'
+import { checkLag, checkLibraryLag } from './lag-checks.ts'
+import { checkLateJobs } from './late-jobs.ts'
+import { checkOutcomes } from './outcome-checks.ts'
+import { GROUP, type QueueContext } from './queue-context.ts'
+import { queuePlan } from './queue-plan.ts'
+import { brokerSettings, SESSION_TIMEOUT_MS, setUpQueue } from './queue-setup.ts'
+import { jobPlaces, logStartOffset, readDeadLetters, readLags } from './queue-state.ts'
+import { StopBudget } from './stop-budget.ts'
+import { TopicOperator } from './topic-operator.ts'
+import { WorkerFleet } from './worker-fleet.ts'
+
+/** Delayed jobs are due by the leader's clock, and the checkers know only the true time. */
+const EXCLUDED_FAULTS = ['broker-clock', 'client-clock']
+const STEP_MS = 250
+/** How long the load continues after the cluster has recovered. */
+const CALM_MS = 12_000
+/** For the recovery of the cluster, and for the outcome of all sends. */
+const WAIT_MS_MAX = 60_000
+/** Beyond the end of a dead worker's session and locks. */
+const STALL_MARGIN_MS = 4_000
+
+export async function runQueue(trial: Trial): Promise<string[]> {
+  const anomalies: string[] = []
+  const { seed } = trial
+  const brokers = trial.pick('three-brokers', [1, 3])
+  const settings = brokerSettings(trial, brokers)
+  const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
+  const plan = queuePlan(trial, cluster.probes!.of(0, () => false).knob('share-spans-max'))
+  const client = await cluster.client()
+  const draining = new AbortController()
+  const context = { cluster, trial, plan, client, anomalies, history: new JobHistory(), draining: draining.signal }
+  await cluster.time.until(setUpQueue(context))
+  await new QueueRun(context, draining).run()
+  return anomalies
+}
+
+class QueueRun {
+  readonly #context: QueueContext
+  readonly #draining: AbortController
+  readonly #stops: StopBudget
+  readonly #fleet: WorkerFleet
+  #failedWrites = 0
+  /** Failed writes of a share partition's state that no outage explains. */
+  #unexplainedWrites = 0
+
+  constructor(context: QueueContext, draining: AbortController) {
+    this.#context = context
+    this.#draining = draining
+    this.#stops = new StopBudget(context)
+    this.#fleet = new WorkerFleet(context, this.#stops)
+  }
+
+  async run(): Promise<void> {
+    const context = this.#context
+    const { cluster, trial, plan, client } = context
+    // A group that starts at the end owes no job from before.
+    if (plan.group.startsAtLatest) await this.#awaitOffsets()
+    const parts = [new JobSource(context, this.#stops), this.#fleet, new TopicOperator(context)]
+    const loads = Promise.all(parts.map((part) => part.run()))
+    loads.catch(() => undefined)
+    if (trial.pick('faults', [false, true, true, true])) await this.#injectFaults()
+    await this.#runFor(CALM_MS)
+    trial.log('the load ends')
+    this.#draining.abort()
+    await this.#until(loads)
+    await this.#check(await this.#drain())
+    await this.#until(this.#fleet.stopAll())
+    await cluster.time.until(client[Symbol.asyncDispose]())
+    await cluster[Symbol.asyncDispose]()
+  }
+
+  async #awaitOffsets(): Promise<void> {
+    const endMs = this.#nowMs + WAIT_MS_MAX
+    do await this.#step(endMs)
+    while ((await this.#readLags()).size < jobPlaces(this.#context.cluster).length)
+  }
+
+  /** Resolves when the cluster has recovered. */
+  async #injectFaults(): Promise<void> {
+    const { cluster, trial, history } = this.#context
+    const outage = history.beginOutage(this.#nowMs)
+    const schedule = new FaultSchedule({
+      cluster,
+      trial,
+      faults: (host) => clusterFaults(host).filter(([name]) => !EXCLUDED_FAULTS.includes(name)),
+    })
+    await this.#runFor(trial.faultsMs)
+    schedule.heal()
+    const isInSync = (): boolean =>
+      cluster.image.topicsByName
+        .values()
+        .every(({ partitions }) =>
+          partitions.every(({ leader, isr, replicas }) => leader >= 0 && isr.length === replicas.length),
+        )
+    const endMs = this.#nowMs + WAIT_MS_MAX
+    do await this.#step(endMs)
+    while (schedule.calmSinceMs === null || !isInSync())
+    trial.log('the cluster has recovered')
+    outage.toMs = this.#nowMs
+  }
+
+  /** Resolves with the lags when they show that the queue is drained, or when handlers have had nothing to do for long. */
+  async #drain(): Promise<ReadonlyMap<string, number>> {
+    const { cluster, history, plan } = this.#context
+    const lastDueMs = Math.max(this.#nowMs, ...history.jobs.map(({ dueMs, isFar }) => (isFar ? 0 : dueMs)))
+    const stallMs = SESSION_TIMEOUT_MS + plan.group.lockMs + STALL_MARGIN_MS
+    const endMs = lastDueMs + WAIT_MS_MAX
+    for (;;) {
+      await this.#runFor(2 * STEP_MS)
+      const lags = await this.#readLags()
+      const jobs = this.#jobsInLogs()
+      const isDrained = jobPlaces(cluster).every(
+        (place) => checkLag(jobs, { ...place, lag: lags.get(nameOf(place)) }) === null,
+      )
+      if (isDrained || this.#nowMs > Math.min(endMs, Math.max(lastDueMs, history.progressMs) + stallMs)) return lags
+    }
+  }
+
+  async #check(lags: ReadonlyMap<string, number>): Promise<void> {
+    const { cluster, history, plan, trial, client, anomalies } = this.#context
+    for (const id of cluster.ids) {
+      const mistakes = cluster.logger(id).lines.map(mistakeIn)
+      anomalies.push(...mistakes.flatMap((mistake) => (mistake === null ? [] : `mistake: broker ${id}: ${mistake}`)))
+      cluster.verify(id)
+    }
+    if (this.#unexplainedWrites > 0) {
+      anomalies.push(
+        `state not stored: ${this.#unexplainedWrites} writes of a share partition's state have failed without an outage`,
+      )
+    }
+    const state = {
+      deliveriesMax: plan.group.deliveriesMax,
+      letters: plan.group.hasDeadLetters ? readDeadLetters(this.#context) : null,
+      logStartOffset: (job: Job) => logStartOffset(cluster, job),
+    }
+    const [inLogs, owed] = [this.#jobsInLogs(), this.#currentJobs().filter(({ stored }) => stored !== null)]
+    for (const place of jobPlaces(cluster)) {
+      const wrongLag = checkLag(inLogs, { ...place, lag: lags.get(nameOf(place)) })
+      if (wrongLag !== null) anomalies.push(wrongLag)
+      else anomalies.push(...checkOutcomes(history, { ...state, jobs: owed.filter(isAt(place)) }))
+    }
+    anomalies.push(...checkAttempts(history), ...checkLateJobs(owed, this.#fleet.starvations))
+    if (!trial.has(EXPOSING.libraryLag, 1)) return
+    anomalies.push(...checkLibraryLag(lags, await cluster.time.until(listGroupOffsets(client, GROUP))))
+  }
+
+  /** Without those of deleted topics. */
+  #currentJobs(): Job[] {
+    const { cluster, history } = this.#context
+    return history.jobs.filter(({ topicId }) => cluster.image.topicsById.has(topicId))
+  }
+
+  #jobsInLogs(): Job[] {
+    const { cluster } = this.#context
+    const starts = new Map(jobPlaces(cluster).map((place) => [nameOf(place), logStartOffset(cluster, place)]))
+    return this.#currentJobs().filter((job) => (job.stored?.offset ?? Infinity) >= starts.get(nameOf(job))!)
+  }
+
+  #readLags(): Promise<Map<string, number>> {
+    return this.#context.cluster.time.until(readLags(this.#context))
+  }
+
+  async #until(work: Promise<unknown>): Promise<void> {
+    let isDone = false
+    const done = work.finally(() => {
+      isDone = true
+    })
+    done.catch(() => undefined)
+    for (const endMs = this.#nowMs + WAIT_MS_MAX; !isDone; ) await this.#step(endMs)
+    await done
+  }
+
+  async #runFor(ms: number): Promise<void> {
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) await this.#step()
+  }
+
+  /** Throws if the caller has waited beyond its deadline. */
+  async #step(deadlineMs = Infinity): Promise<void> {
+    const { cluster, trial, history } = this.#context
+    const fromMs = this.#nowMs
+    if (fromMs > deadlineMs) throw new Error(`The run is still waiting after ${WAIT_MS_MAX} ms`)
+    await cluster.time.run(STEP_MS)
+    this.#fleet.observe()
+    const failedWrites = trial.counts.get('share-write-failed') ?? 0
+    if (!history.isDisturbed(fromMs, this.#nowMs)) this.#unexplainedWrites += failedWrites - this.#failedWrites
+    this.#failedWrites = failedWrites
+  }
+
+  get #nowMs(): number {
+    return this.#context.cluster.time.monotonicMs()
+  }
+}

@@ -1,0 +1,26 @@
+/** The scenario `queues`: a share group as a job queue, through the client library. queue-run.ts has the course of a run. */
+import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
+import type { Scenario } from '../search/scenario.ts'
+import { KNOWN_QUEUE_FAULTS } from './known-faults.ts'
+import { runQueue } from './queue-run.ts'
+
+export const QUEUE_SCENARIO: Scenario = {
+  name: 'queues',
+  summary: 'A share group as a job queue: rollouts of workers, slow and failing handlers, delays and dead letters',
+  faultsMs: 6_000,
+  expected: [
+    ...SHARE_PROBES.states,
+    ...SHARE_PROBES.branches,
+    ...['job accepted', 'job released', 'job rejected', 'job killed', 'jobs committed', 'jobs aborted'],
+    ...[
+      'worker stopped',
+      'worker killed',
+      'job topic created',
+      'job topic deleted',
+      'job partition added',
+      'dead-letter outage',
+    ],
+  ],
+  knownFaults: KNOWN_QUEUE_FAULTS,
+  run: runQueue,
+}

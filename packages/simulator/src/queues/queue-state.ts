@@ -1,0 +1,62 @@
+/** Reads what the cluster has stored about the queue: the group's lag, the start of each log, and the dead letters. */
+import { Coordinator } from '@ottla/client/coordinator.ts'
+import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
+import { batchesIn } from '@ottla/protocol/records/batch.ts'
+import { recordsOf } from '@ottla/protocol/records/record.ts'
+import { replicaLog } from '../checkers/replica-logs.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import { nameOf, type Place } from '../workloads/workload.ts'
+import type { DeadLetter } from './outcome-checks.ts'
+import { DEAD_LETTERS, GROUP, type QueueContext } from './queue-context.ts'
+
+const LAG_TIMEOUT_MS = 2_000
+
+/** The partitions of all topics with jobs. */
+export function jobPlaces({ image }: SimulatedCluster): Place[] {
+  const topics = [...image.topicsByName.values()].filter(({ name }) => name !== DEAD_LETTERS && !name.startsWith('__'))
+  return topics.flatMap(({ name, partitions }) => partitions.map(({ index }) => ({ topic: name, partition: index })))
+}
+
+/** The broker's count of unfinished records, by the name of the partition. Partitions whose lag is unknown are missing. */
+export async function readLags({ client }: QueueContext): Promise<Map<string, number>> {
+  const answer = await new Coordinator(client, GROUP)
+    .ask({
+      api: DescribeShareGroupOffsets,
+      request: { groups: [{ groupId: GROUP, topics: null }] },
+      codes: ({ groups }) => groups.map(({ errorCode }) => errorCode),
+      retryForMs: LAG_TIMEOUT_MS,
+    })
+    .catch(() => null)
+  const lags = new Map<string, number>()
+  for (const { topicName: topic, partitions } of answer?.groups[0]?.topics ?? []) {
+    for (const { partitionIndex: partition, lag } of partitions)
+      if (lag !== -1) lags.set(nameOf({ topic, partition }), lag)
+  }
+  return lags
+}
+
+export function logStartOffset(cluster: SimulatedCluster, { topic, partition }: Place): number {
+  const replicas = cluster.ids.flatMap((id) => [...(cluster.serving(id)?.partitions() ?? [])])
+  const own = replicas.filter(({ topicName, index }) => topicName === topic && index === partition)
+  return Math.max(0, ...own.map((replica) => replica.logStartOffset))
+}
+
+/** The first dead letter of each job, by its id. */
+export function readDeadLetters({ cluster, history }: QueueContext): Map<number, DeadLetter> {
+  const { leader } = cluster.image.topicsByName.get(DEAD_LETTERS)!.partitions[0]!
+  const { bytes } = replicaLog(cluster.disk(leader), leader, { topic: DEAD_LETTERS, partition: 0 })
+  const wallOffsetMs = cluster.time.wallMs() - cluster.time.monotonicMs()
+  const letters = new Map<number, DeadLetter>()
+  for (const { value, headers, timestamp } of [...batchesIn(bytes)].flatMap((batch) => [...recordsOf(batch)])) {
+    const header = (name: string): string => String(headers.find(({ key }) => key === `__dlq.errors.${name}`)?.value)
+    // A letter has no value if the broker could not read the job.
+    const source = `${header('topic')}-${header('partition')} ${header('offset')}`
+    const id = value
+      ? Number(value)
+      : history.jobs.findLastIndex((job) => `${nameOf(job)} ${job.stored?.offset}` === source)
+    if (letters.has(id)) continue
+    const isRejected = header('message').includes('rejected')
+    letters.set(id, { atMs: timestamp - wallOffsetMs, deliveryCount: Number(header('delivery.count')), isRejected })
+  }
+  return letters
+}

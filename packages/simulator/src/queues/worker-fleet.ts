@@ -1,0 +1,110 @@
+/** The orchestrator of the workers: it keeps their number, rolls them out, scales them and kills them. It also notes who is starved. */
+import type { Random } from '@ottla/base/random.ts'
+import { LATE_MS, type Starvation } from './late-jobs.ts'
+import { EXTRA, pause, type QueueContext } from './queue-context.ts'
+import { initialTopics } from './queue-setup.ts'
+import type { StopBudget } from './stop-budget.ts'
+import { Worker } from './worker.ts'
+
+const WORKERS_MAX = 4
+
+export class WorkerFleet {
+  readonly starvations: Starvation[] = []
+  readonly #context: QueueContext
+  readonly #stops: StopBudget
+  readonly #random: Random
+  /** Also those that have exited. */
+  readonly #workers: Worker[] = []
+  #wantedCount: number
+
+  constructor(context: QueueContext, stops: StopBudget) {
+    this.#context = context
+    this.#stops = stops
+    this.#random = context.trial.random('workers')
+    this.#wantedCount = context.plan.workers.count
+    this.#replenish()
+  }
+
+  /** Resolves when the load has ended. From then on a worker runs that subscribes to all topics. */
+  async run(): Promise<void> {
+    const { areRolledOut, areScaled, areKilled, pauseMsMax, count } = this.#context.plan.workers
+    const changes = [
+      ...(areRolledOut ? [() => this.#replaceOldest()] : []),
+      ...(areScaled ? [() => this.#scale()] : []),
+      ...(areKilled ? [() => this.#kill()] : []),
+    ]
+    while (await pause(this.#context, this.#random.below(pauseMsMax))) {
+      if (changes.length > 0) await changes[this.#random.below(changes.length)]!()
+      this.#replenish()
+    }
+    this.#wantedCount = count
+    this.#replenish()
+    const topicCount = this.#topics.length
+    if (this.#live.every(({ topics }) => topics.length < topicCount)) this.#start()
+  }
+
+  /** Call it several times a second. */
+  observe(): void {
+    const { cluster, history, plan } = this.#context
+    const atMs = cluster.time.monotonicMs()
+    const fromMs = atMs - LATE_MS
+    const busy = this.#workers.filter(({ freeSinceMs, releasedMs }) => freeSinceMs > fromMs && releasedMs > fromMs)
+    const prefetchedMax = busy.length * plan.workers.recordsMax * cluster.ids.length
+    // A record whose delivery or release was lost in an outage stays locked.
+    const isExcused =
+      history.isDisturbed(fromMs - plan.group.lockMs, atMs) ||
+      prefetchedMax + this.#workers.length * plan.workers.concurrency >= plan.group.locksMax
+    for (const worker of this.#live) {
+      const places = worker.quietPlaces(fromMs)
+      if (isExcused || worker.freeSinceMs > fromMs) continue
+      this.starvations.push(...places.map((place) => ({ ...place, worker: worker.name, atMs, prefetchedMax })))
+    }
+  }
+
+  /** Ends all processes at the end of the run. */
+  async stopAll(): Promise<void> {
+    await Promise.all(this.#live.map((worker) => worker.stop()))
+  }
+
+  get #live(): Worker[] {
+    return this.#workers.filter(({ hasExited }) => !hasExited)
+  }
+
+  /** A new topic is in the workers' configuration from the start, or gets there when it exists. */
+  get #topics(): string[] {
+    const { cluster, plan, trial } = this.#context
+    const hasExtra =
+      plan.topics.isCreated && (cluster.image.topicsByName.has(EXTRA) || trial.has('workers:subscribed-early'))
+    return [...initialTopics(this.#context), ...(hasExtra ? [EXTRA] : [])]
+  }
+
+  #start(): void {
+    this.#workers.push(new Worker(this.#context, this.#topics))
+  }
+
+  #replenish(): void {
+    for (let count = this.#live.length; count < this.#wantedCount; count++) this.#start()
+  }
+
+  /** One step of a rolling update. The new worker starts before or after the old one stops. */
+  async #replaceOldest(): Promise<void> {
+    const [oldest] = this.#live
+    if (oldest === undefined) return
+    const startsFirst = this.#random.below(2) === 0
+    await this.#stops.spend(async () => {
+      if (startsFirst) this.#start()
+      await oldest.stop()
+    })
+  }
+
+  async #scale(): Promise<void> {
+    this.#wantedCount = this.#random.below(WORKERS_MAX + 1)
+    this.#context.trial.log(`the workers are scaled to ${this.#wantedCount}`)
+    for (const worker of this.#live.slice(this.#wantedCount)) await this.#stops.spend(() => worker.stop())
+  }
+
+  #kill(): void {
+    const live = this.#live
+    if (live.length > 0) live[this.#random.below(live.length)]!.kill({ isHostLost: this.#random.below(2) === 0 })
+  }
+}

@@ -1,0 +1,172 @@
+/** One worker process, written as docs/client.md teaches it: `forEach` with a handler, and for a graceful stop abort, wait and close. */
+import { deferred } from '@ottla/base/deferred.ts'
+import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Client } from '@ottla/client/client.ts'
+import type { ShareRecord } from '@ottla/client/consumer/share/share-record.ts'
+import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { nameOf, type Place } from '../workloads/workload.ts'
+import { type Attempt, type Job, jobName } from './job-history.ts'
+import { GROUP, type QueueContext } from './queue-context.ts'
+
+/** An orchestrator kills a worker that has not stopped after this time. */
+const GRACE_MS = 6_000
+/** How often a slow handler checks whether it has to return. */
+const WORK_STEP_MS = 400
+
+export class Worker {
+  /** Its host. */
+  readonly name: string
+  readonly topics: readonly string[]
+  /** From when the worker holds no record any more. */
+  releasedMs = Infinity
+  readonly #context: QueueContext
+  readonly #stopping = new AbortController()
+  readonly #exited = deferred<void>()
+  readonly #running = new Set<Attempt>()
+  /** For each assigned partition, since when the worker has had it and got no job from it. */
+  readonly #quietSinceMs = new Map<string, number>()
+  #client: Client | null = null
+  #consumer: ShareConsumer | null = null
+  #freeSinceMs = Infinity
+  /** The last time at which a handler had waited for its record. The worker has acquired all that it holds since then. */
+  #heldSinceMs = 0
+
+  constructor(context: QueueContext, topics: readonly string[]) {
+    this.#context = context
+    this.topics = topics
+    const { host, client } = context.cluster.clients.open({ signal: this.#stopping.signal })
+    this.name = host
+    context.trial.log(`${host} starts as a worker for ${topics.join(', ')}`)
+    void client
+      .then(
+        (opened) => this.#work(opened),
+        (error: Error) => context.trial.log(`${host} cannot connect: ${error.message}`),
+      )
+      .then(() => this.#exit(0))
+  }
+
+  get hasExited(): boolean {
+    return this.releasedMs < Infinity
+  }
+
+  /** Since when `forEach` has had a free handler without a break. Infinity if it has none. */
+  get freeSinceMs(): number {
+    return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
+  }
+
+  /** The partitions from which the worker has got no job since `sinceMs`. Only calls of this method observe the assignment. */
+  quietPlaces(sinceMs: number): Place[] {
+    const assignment = this.#consumer?.assignment ?? []
+    const names = new Set(assignment.map(nameOf))
+    for (const name of this.#quietSinceMs.keys()) if (!names.has(name)) this.#quietSinceMs.delete(name)
+    for (const name of names) if (!this.#quietSinceMs.has(name)) this.#quietSinceMs.set(name, this.#nowMs)
+    return assignment.filter((place) => this.#quietSinceMs.get(nameOf(place))! <= sinceMs)
+  }
+
+  /** SIGTERM, and SIGKILL after the grace period. */
+  async stop(): Promise<void> {
+    const { cluster, trial } = this.#context
+    trial.log(`${this.name} stops gracefully`)
+    trial.count('worker stopped')
+    this.#stopping.abort()
+    const timer = cluster.time.after(GRACE_MS, () => this.kill({ isHostLost: false }))
+    await this.#exited.promise
+    timer.cancel()
+  }
+
+  /** If the host is lost, the brokers see no reset, and the locks have to expire. */
+  kill({ isHostLost }: { readonly isHostLost: boolean }): void {
+    if (this.hasExited) return
+    const { cluster, trial, history, plan } = this.#context
+    trial.log(`${this.name} ${isHostLost ? 'loses its host' : 'is killed'}`)
+    trial.count('worker killed')
+    for (const attempt of this.#running) this.#end(attempt, 'killed')
+    if (isHostLost) cluster.network.cut(this.name)
+    // The worker's last fetch can still acquire records.
+    this.#exit(isHostLost ? plan.group.lockMs + 1_000 : 100)
+    history.addKill(this.name, { fromMs: this.#nowMs, toMs: this.releasedMs })
+  }
+
+  #exit(holdsMs: number): void {
+    if (this.hasExited) return
+    this.releasedMs = this.#nowMs + holdsMs
+    this.#context.cluster.clients.crash(this.name)
+    // Promise reactions of a killed process still run, and could open new connections.
+    this.#stopping.abort()
+    void this.#client?.[Symbol.asyncDispose]()
+    this.#exited.resolve()
+  }
+
+  async #work(client: Client): Promise<void> {
+    const { recordsMax, concurrency } = this.#context.plan.workers
+    const { signal } = this.#stopping
+    this.#client = client
+    if (this.hasExited) return await client[Symbol.asyncDispose]()
+    const consumer = ShareConsumer.join(client, { group: GROUP, topics: this.topics, recordsMax })
+    this.#consumer = consumer
+    this.#freeSinceMs = this.#nowMs
+    const handler = (record: ShareRecord): Promise<void> => this.#handle(record, client.ports.timers)
+    await consumer.forEach(handler, { signal, concurrency }).catch((error: Error) => {
+      if (signal.aborted) return
+      this.#context.anomalies.push(`worker failed: forEach of ${this.name} rejects with ${error.stack}`)
+    })
+    await consumer.leave()
+    await client[Symbol.asyncDispose]()
+    if (!this.hasExited) this.#context.trial.log(`${this.name} has stopped`)
+  }
+
+  async #handle(record: ShareRecord, timers: Timers): Promise<void> {
+    if (this.hasExited) return
+    const job = this.#context.history.jobs[Number(record.value)]!
+    const attempt = this.#begin(job, record)
+    const fails = job.attempts.length <= job.failures
+    for (let leftMs = job.workMs; leftMs > 0 && !this.#mustReturn(attempt); leftMs -= WORK_STEP_MS) {
+      await timers.sleep(Math.min(leftMs, WORK_STEP_MS))
+    }
+    if (this.hasExited) return
+    this.#end(attempt, fails ? 'released' : job.isInvalid ? 'rejected' : 'accepted')
+    if (job.workMs > 0) this.#context.trial.log(`${this.name} has ${attempt.outcome} job ${job.id}`)
+    if (fails) throw new Error('The job has failed')
+    if (job.isInvalid) record.reject()
+  }
+
+  /** Without the known fault `lost-lock-fails-other-renewals`, a handler whose lock may be lost returns when the outage ends. */
+  #mustReturn({ heldSinceMs }: Attempt): boolean {
+    const { draining, plan, history } = this.#context
+    if (draining.aborted) return true
+    return !plan.handlers.outliveLocks && !history.hasOpenOutage && history.isDisturbed(heldSinceMs, this.#nowMs)
+  }
+
+  #begin(job: Job, { deliveryCount }: ShareRecord): Attempt {
+    const { history, plan, trial } = this.#context
+    const startMs = this.#nowMs
+    if (this.#freeSinceMs < startMs) this.#heldSinceMs = startMs
+    const attempt: Attempt = {
+      worker: this.name,
+      heldSinceMs: this.#heldSinceMs,
+      startMs,
+      endMs: Infinity,
+      outcome: 'running',
+    }
+    job.attempts.push(attempt)
+    this.#running.add(attempt)
+    if (this.#running.size === plan.workers.concurrency) this.#freeSinceMs = Infinity
+    this.#quietSinceMs.set(nameOf(job), startMs)
+    history.progressMs = startMs
+    trial.log(`${this.name} starts ${jobName(job)}, delivery ${deliveryCount}`)
+    return attempt
+  }
+
+  #end(attempt: Attempt, outcome: Attempt['outcome']): void {
+    attempt.endMs = this.#nowMs
+    attempt.outcome = outcome
+    this.#running.delete(attempt)
+    this.#freeSinceMs = Math.min(this.#freeSinceMs, attempt.endMs)
+    this.#context.history.progressMs = attempt.endMs
+    this.#context.trial.count(`job ${outcome}`)
+  }
+
+  get #nowMs(): number {
+    return this.#context.cluster.time.monotonicMs()
+  }
+}
