@@ -139,6 +139,7 @@ export async function assemble(
     login: (listener) => listeners.loginTowards(listener),
   })
   const onExpired = (): void => {
+    ports.probes?.reach('broker.session-expired')
     for (const partition of partitions.all()) partition.sessionExpired()
   }
   const session = new LeasedSession({ clock, timers, onExpired })
@@ -230,7 +231,7 @@ function makeLogs(
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
-  const { disk, clock, timers, random, logger } = ports
+  const { disk, clock, timers, random, logger, probes } = ports
   const { directories, syncs, isAlone } = storage
   const shares = memoryShares(config(), ports.memoryBytesMax())
   const tail = ports.openTail(shares.newestRecordBytes)
@@ -247,6 +248,7 @@ function makeLogs(
       timers,
       random,
       logger,
+      probes,
       brokerId,
       directories,
       syncs,
@@ -281,7 +283,7 @@ function makeLogs(
   const threads = life.parts.use(ports.openThreads(ports))
   const mapBytesMax = (): number => memoryShares(config(), ports.memoryBytesMax()).compactionBytes
   const cleaner: LogCleaner = life.parts.use(
-    new LogCleaner({ partitions, threads, clock, timers, logger, config, mapBytesMax }),
+    new LogCleaner({ partitions, threads, clock, timers, logger, probes, config, mapBytesMax }),
   )
   return { partitions, remoteStorage, cleaner, tail, replyBytes }
 }

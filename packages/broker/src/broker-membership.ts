@@ -95,6 +95,7 @@ export async function openLogs({
   // A level that is raised later counts from the next start on.
   current.setDefault('log.journal', `${knowsJournals(current.image.features)}`)
   const journal = { ...ports, ...ports.journalLimits, isOn: current.config.boolean('log.journal'), directories }
+  ports.probes?.reach('broker.opening-logs')
   await Promise.all(directories.map((directory) => directory.openJournal(journal)))
   const run = { bootId: ports.bootId(), brokerEpoch }
   for (const directory of directories) directory.beginUse(run)
@@ -104,6 +105,7 @@ export async function openLogs({
   })
   current.giveTo(withLogs)
   await life.step(partitions.opened())
+  ports.probes?.reach('broker.logs-opened')
   await partitions.renameStrays()
   partitions.health.keepCheckpoints(current.config.int('log.flush.offset.checkpoint.interval.ms'))
   partitions.keepRetention(current.config)

@@ -2,6 +2,7 @@
  * Chooses the cluster and the loads of a run. A run has few loads: one that is left out cannot mask a fault that another would expose,
  * and costs no time (swarm testing: Groce et al., ISSTA 2012). Pure.
  */
+import type { JournalLimits } from '@ottla/broker/log/journal/journal.ts'
 import { LOADS, type LoadName } from './loads.ts'
 import type { Trial } from './search/trial.ts'
 
@@ -35,6 +36,9 @@ export interface Cast {
   readonly disklessMergeMs: number | null
   /** Whether the logs of a broker have a journal in one of its lives. */
   readonly hasJournal: (id: number, life: number) => boolean
+  readonly journalLimits: JournalLimits
+  /** Settings of all brokers. */
+  readonly settings: { readonly [name: string]: string }
   /** Settings of all topics. */
   readonly topicConfigs: { readonly [name: string]: string }
 }
@@ -46,6 +50,13 @@ const SMALL_INDEXES_ONE_IN = 2
 const FLUSH_ONE_IN = 6
 /** The first is longer than a run. */
 const DISKLESS_MERGES_MS = [600_000, 4_000, 1_500] as const
+/** Each run draws these. */
+const SETTINGS: { readonly [name: string]: readonly [number, ...number[]] } = {
+  'replica.lag.time.max.ms': [4_000, 1_000, 2_000],
+  'replica.fetch.max.bytes': [1_048_576, 1_048_576, 300],
+  'log.flush.offset.checkpoint.interval.ms': [5_000, 300, 1_000],
+  'log.cleaner.backoff.ms': [1_000, 200],
+}
 
 export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   const loads = loadsOf(trial, repertoire)
@@ -53,7 +64,8 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   const brokers = repertoire.brokers ?? (!needsThree && trial.has('fourth-broker', FOURTH_BROKER_ONE_IN) ? 4 : 3)
   const ids = Array.from({ length: brokers }, (_, index) => index + 1)
   const minInSyncReplicas = brokers === 1 ? 1 : trial.pick('min-isr-1', [2, 2, 1])
-  const hasLonePartitions = loads.has('transactions') && trial.has('lone-partitions', LONE_ONE_IN)
+  const hasLonePartitions =
+    (loads.has('transactions') || loads.has('transaction-stream')) && trial.has('lone-partitions', LONE_ONE_IN)
   // A broker in another region needs longer for its next fetch than the next record of a busy topic needs to arrive.
   const hasFarBroker = brokers > 1 && trial.has('far-broker', loads.has('busy') ? 1 : FAR_ONE_IN)
   return {
@@ -67,6 +79,13 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
     twoDirectories: trial.pick('two-directories', [[], ids.slice(1), ids]),
     disklessMergeMs: loads.has('diskless') ? trial.pick('early-merges', DISKLESS_MERGES_MS) : null,
     hasJournal: journalsOf(trial, repertoire),
+    journalLimits: {
+      fileBytesMax: trial.pick('journal-file-bytes', [128 * 1024, 16 * 1024]),
+      fileMsMax: trial.pick('journal-file-ms', [60_000, 500]),
+    },
+    settings: Object.fromEntries(
+      Object.entries(SETTINGS).map(([name, values]) => [name, `${trial.pick(name, values)}`]),
+    ),
     topicConfigs: topicConfigsOf(trial),
   }
 }

@@ -22,6 +22,7 @@ interface ClientProcess {
 }
 
 const CONNECT_TIMEOUT_MS = 2000
+const RETRY_MS = 200
 
 export class ClientHosts {
   readonly #options: ClientHostsOptions
@@ -38,7 +39,7 @@ export class ClientHosts {
   }
 
   /**
-   * Starts another program, which connects while time passes. The first one runs on the host `client-1`. A steady program
+   * Starts another program, which retries until it connects or the signal aborts. The first one runs on the host `client-1`. A steady program
    * has no faults.
    */
   open(options: { signal?: AbortSignal; isSteady?: boolean } = {}): {
@@ -54,8 +55,16 @@ export class ClientHosts {
     const random = seededRandom(`client ${number} of ${seed}`)
     const newCompress = slowCompression({ timers, random: seededRandom(`compression ${number} of ${seed}`) })
     const ports = { network: network.join(host), clock: timers, timers, random, newCompress }
-    const client = openClient({ bootstrap: bootstrap(), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS }, options)
-    return { host, client }
+    const connect = async (): Promise<Client> => {
+      for (;;) {
+        try {
+          return await openClient({ bootstrap: bootstrap(), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS }, options)
+        } catch {
+          await timers.sleep(RETRY_MS, options)
+        }
+      }
+    }
+    return { host, client: connect() }
   }
 
   /** Kills the program. Its connections break without a farewell. */

@@ -99,15 +99,26 @@ class ClusterRun {
 
   #startCluster(): Promise<SimulatedCluster> {
     const [trial, { lie }] = [this.#trial, this.#options]
-    const { brokers, loads, farBroker, minInSyncReplicas, disklessMergeMs, hasJournal, twoDirectories } = this.#cast
+    const { brokers, loads, farBroker, minInSyncReplicas, disklessMergeMs } = this.#cast
+    const { hasJournal, journalLimits, twoDirectories } = this.#cast
     const settings = {
       ...SETTINGS,
+      ...this.#cast.settings,
       'min.insync.replicas': String(minInSyncReplicas),
       ...(disklessMergeMs !== null && disklessSettings(disklessMergeMs)),
     }
     trial.log(`${brokers} brokers, min.insync.replicas=${minInSyncReplicas}, loads: ${[...loads].join(', ')}`)
     return SimulatedCluster.start({
-      ...{ seed: trial.seed, trial, brokers, settings, hasJournal, twoDirectories, ...(lie !== undefined && { lie }) },
+      ...{
+        seed: trial.seed,
+        trial,
+        brokers,
+        settings,
+        hasJournal,
+        journalLimits,
+        twoDirectories,
+        ...(lie !== undefined && { lie }),
+      },
       brokerSettings: RACKS.map((rack) => ({ 'broker.rack': rack })),
       pace: paceOf(trial.seed, farBroker === null ? null : `broker-${farBroker}`),
     })

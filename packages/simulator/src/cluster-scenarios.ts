@@ -8,11 +8,41 @@ import type { Scenario } from './search/scenario.ts'
 
 const FAULTS_MS = 6_000
 const EXPECTED = [...EVENTS, ...CORE_PROBES.states, ...CORE_PROBES.branches]
+const DISK_FAULTS = [
+  ...[
+    'power-loss',
+    'power-loss-of-all',
+    'kill',
+    'shutdown',
+    'brokers-die-one-by-one',
+    'leaders-die-in-turn',
+    'reassignment',
+  ],
+  ...['slow-fsync', 'full-disk', 'io-error', 'lost-disk', 'old-data', 'log-dirs-change', 'memory-pressure'],
+  ...[
+    'unreadable-journal',
+    'unreadable-log-file',
+    'flipped-journal-bit',
+    'flipped-log-bit',
+    'lost-journal-file',
+    'lost-log-file',
+  ],
+]
 
 export const SINGLE_BROKER: ClusterRunOptions = {
   brokers: 1,
   always: ['strict', 'acks-1'],
-  loads: ['compacted', 'bounded', 'write-caching', 'recreated-topic', 'classic-group', 'transactions', 'diskless'],
+  loads: [
+    'compacted',
+    'bounded',
+    'write-caching',
+    'recreated-topic',
+    'classic-group',
+    'transactions',
+    'transaction-stream',
+    'cached-transactions',
+    'diskless',
+  ],
   loadCounts: [0, 1, 2],
 }
 
@@ -30,6 +60,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('journal', {
     summary: 'the journal under crashes and disk faults',
     hasJournal: true,
+    faults: DISK_FAULTS,
     always: ['strict'],
     loads: ['acks-1', 'bounded', 'compacted', 'recreated-topic'],
     loadCounts: [0, 1],
@@ -41,7 +72,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('groups', {
     summary: 'classic, consumer and streams groups, and their offsets',
-    loads: ['classic-group', 'consumer-group', 'upgraded-group', 'consumer-heartbeats', 'streams-heartbeats'],
+    loads: [
+      'classic-group',
+      'consumer-group',
+      'upgraded-group',
+      'offset-register',
+      'consumer-heartbeats',
+      'streams-heartbeats',
+    ],
     loadCounts: [1, 1, 2],
   }),
   scenario('share-groups', {
@@ -52,7 +90,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('transactions', {
     summary: 'transactional producers, and groups that copy records exactly once',
-    loads: ['transactions', 'copiers', 'late-copiers', 'unavailable-partition'],
+    loads: ['transactions', 'transaction-stream', 'copiers', 'late-copiers', 'unavailable-partition'],
     loadCounts: [1, 1, 2],
   }),
   scenario('diskless', {

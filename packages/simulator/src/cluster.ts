@@ -12,6 +12,7 @@ import { seededRandom } from '@ottla/base/random.ts'
 import { EventLoopThreads } from '@ottla/base/threads/event-loop-threads.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { Broker } from '@ottla/broker/broker.ts'
+import type { JournalLimits } from '@ottla/broker/log/journal/journal.ts'
 import { imageOf } from '@ottla/broker/metadata/image/image-builder.ts'
 import type { MetadataImage } from '@ottla/broker/metadata/image/metadata-image.ts'
 import { MemoryStore, memoryContent } from '@ottla/broker/metadata/store/memory-store.ts'
@@ -33,7 +34,7 @@ import {
 } from './machine.ts'
 import { NO_PACE, type Pace } from './pace.ts'
 import type { Trial } from './search/trial.ts'
-import type { Absence, StoreTrouble } from './session-store.ts'
+import { type Absence, StoreTrouble } from './session-store.ts'
 
 export interface ClusterOptions {
   readonly seed: string | number
@@ -44,6 +45,7 @@ export interface ClusterOptions {
   readonly brokerSettings?: readonly { readonly [name: string]: string }[]
   /** Whether a broker has a journal in one of its lives, the first being 1. Default: no. */
   readonly hasJournal?: (id: number, life: number) => boolean
+  readonly journalLimits?: JournalLimits
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
   /** Makes every disk report syncs that it has not done, to show that a run notices this. */
@@ -71,9 +73,8 @@ const REPLACED_HOST = 'replaced'
 const BROKERS = 3
 /** Of each broker, so that a seed does the same on every machine. */
 const MEMORY_BYTES = 2 ** 31
-const JOURNAL_FILE_BYTES_MAX = 128 * 1024
-const JOURNAL_FILE_MS_MAX = 500
-const JOURNAL_RANGE_BYTES_MAX = 2048
+/** A simulated disk is too fast for the journal to be worth it, and has too little to do to fill its files. */
+const JOURNAL_LIMITS = { ownSyncsMax: 0, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
 
 export class SimulatedCluster implements AsyncDisposable {
   readonly time = new FakeTime({ isAlone: true })
@@ -100,7 +101,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.store = new MemoryStore({ content: this.#content })
     const delays = seededRandom(`store ${options.seed}`)
     const delayMs = () => (this.#storeDelayMsMax === 0 ? 0 : delays.below(this.#storeDelayMsMax + 1))
-    this.#trouble = { isDown: false, delayMs }
+    this.#trouble = new StoreTrouble(delayMs)
     const { distanceMs } = options.pace ?? NO_PACE
     const { time } = this
     const objects = { store: new MemoryObjectStore({ clock: time }), random: seededRandom(`objects ${options.seed}`) }
@@ -232,13 +233,7 @@ export class SimulatedCluster implements AsyncDisposable {
           connect: (options) => this.network.join(life.isReplaced ? REPLACED_HOST : host).connect(options),
         },
         openTail: () => tail,
-        // A simulated disk is too fast for the journal to be worth it, and has too little to do to fill its files.
-        journalLimits: {
-          ownSyncsMax: 0,
-          fileBytesMax: JOURNAL_FILE_BYTES_MAX,
-          fileMsMax: JOURNAL_FILE_MS_MAX,
-          rangeBytesMax: JOURNAL_RANGE_BYTES_MAX,
-        },
+        journalLimits: { ...JOURNAL_LIMITS, ...this.#options.journalLimits },
         openThreads: (ports) => new EventLoopThreads({ ...ports, disk: threadDisk }),
         memoryBytesMax: () => MEMORY_BYTES,
         bootId: () => `boot ${boots} of ${host}`,
@@ -462,6 +457,33 @@ export class SimulatedCluster implements AsyncDisposable {
   loseFiles(id: number, paths: readonly string[]): void {
     this.#still(id).loseFiles(paths)
     this.#deaths.push({ id, power: true, isStarting: false })
+  }
+
+  /** Inverts one bit in a file of a broker that does not run. Returns a function that restores the bit if the file still has it. */
+  flipBit(id: number, path: string, bit: number): () => void {
+    const machine = this.#still(id)
+    const { disk } = machine
+    machine.flipBit(path, bit)
+    machine.damaged()
+    this.#deaths.push({ id, power: true, isStarting: false })
+    const damaged = disk.readFile(path).subarray(0, (bit >> 3) + 1)
+    return () => {
+      if (machine.disk !== disk || !disk.exists(path)) return
+      if (disk.readFile(path).subarray(0, damaged.length).equals(damaged)) machine.flipBit(path, bit)
+    }
+  }
+
+  /** Reads of the files whose paths match fail with EIO, also after a restart, until the returned function is called. */
+  failReads(id: number, paths: RegExp): () => void {
+    const { unreadable } = this.#machineOf(id)
+    const own = new RegExp(paths)
+    unreadable.add(own)
+    return () => void unreadable.delete(own)
+  }
+
+  /** Adds an empty second log directory to a broker that does not run, or removes the second one. */
+  toggleDirectory(id: number): void {
+    this.#still(id).toggleDirectory()
   }
 
   /** Keeps a copy of the broker's data, as a backup or a snapshot does. */

@@ -14,6 +14,7 @@ import {
   MIXED_PLACE,
   PIPELINED_PLACE,
   REMAINS_PLACE,
+  STREAMED_PLACES,
   STRICT_PLACES,
   TRANSACTED_PLACES,
 } from './topics.ts'
@@ -32,7 +33,9 @@ export interface Told {
 export function finalChecks(cluster: SimulatedCluster, told: Told): string[] {
   return [
     ...[...STRICT_PLACES, MIXED_PLACE, BUSY_PLACE].flatMap((place) => wholeLog(cluster, place, told.workload)),
-    ...[...TRANSACTED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) => differences(cluster, place)),
+    ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
+      differences(cluster, place),
+    ),
     // Its client gives requests up that the broker still stores. The last broker appends them while it stops.
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, told),

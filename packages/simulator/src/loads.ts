@@ -29,6 +29,10 @@ import {
   REMAINS,
   REMAINS_PLACE,
   RETENTION_CHECK_MS,
+  STREAMED,
+  STREAMED_CACHED,
+  STREAMED_CACHED_PLACES,
+  STREAMED_PLACES,
   STRICT,
   STRICT_PLACES,
   TRANSACTED,
@@ -45,11 +49,13 @@ import { LastReplica } from './workloads/last-replica.ts'
 import { Minimums } from './workloads/minimums.ts'
 import { Mirror } from './workloads/mirror.ts'
 import { NewestValues } from './workloads/newest-values.ts'
+import { OffsetRegister } from './workloads/offset-register.ts'
 import { Pipeline } from './workloads/pipeline.ts'
 import { Queue } from './workloads/queue.ts'
 import { RaisedFactor } from './workloads/raised-factor.ts'
 import { RecreatedTopic } from './workloads/recreated-topic.ts'
 import { StoppedReaders } from './workloads/stopped-readers.ts'
+import { TransactionStream } from './workloads/transaction-stream.ts'
 import { Transactions } from './workloads/transactions.ts'
 import { isAt, nameOf, type Place, type Workload } from './workloads/workload.ts'
 
@@ -66,10 +72,13 @@ export type LoadName =
   | 'classic-group'
   | 'consumer-group'
   | 'upgraded-group'
+  | 'offset-register'
   | 'consumer-heartbeats'
   | 'streams-heartbeats'
   | 'share-group'
   | 'transactions'
+  | 'transaction-stream'
+  | 'cached-transactions'
   | 'copiers'
   | 'late-copiers'
   | 'newest-values'
@@ -142,6 +151,7 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   'classic-group': group('classic'),
   'consumer-group': group('consumer'),
   'upgraded-group': group('both'),
+  'offset-register': { topics: [STRICT], start: (stage) => new OffsetRegister({ ...stage, place: STRICT_PLACES[0]! }) },
   'consumer-heartbeats': heartbeats('consumer'),
   'streams-heartbeats': heartbeats('streams'),
   'share-group': { needs: ['strict'], start: shareGroup },
@@ -151,6 +161,18 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
       readCommitted(stage, TRANSACTED_PLACES)
       return new Transactions({ ...stage, places: TRANSACTED_PLACES, readings: stage.traffic.readings })
     },
+  },
+  'transaction-stream': {
+    topics: [STREAMED],
+    start: (stage) => {
+      readCommitted(stage, STREAMED_PLACES)
+      return new TransactionStream({ ...stage, places: STREAMED_PLACES, readings: stage.traffic.readings })
+    },
+  },
+  'cached-transactions': {
+    topics: [STREAMED_CACHED],
+    needsAllDisks: true,
+    start: (stage) => new TransactionStream({ ...stage, places: STREAMED_CACHED_PLACES, readings: null }),
   },
   copiers: {
     topics: [COPIED],
@@ -164,8 +186,13 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
     topics: [REMAINS],
     needs: ['bounded'],
     start: (stage) => {
-      const startOffset = (place: Place): number | null => stage.rest.leading(place)?.logStartOffset ?? null
-      const copies = { group: 'late copiers', from: BOUNDED, to: REMAINS, partitions: 1, startOffset }
+      const copies = {
+        group: 'late copiers',
+        from: BOUNDED,
+        to: REMAINS,
+        partitions: 1,
+        startOffset: stage.logStartOffset,
+      }
       return new CopyingGroup({ ...copying(stage, [REMAINS_PLACE]), ...copies })
     },
   },
@@ -187,7 +214,10 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   'last-replica': {
     isFinale: true,
     needsThreeBrokers: true,
-    start: (stage) => new LastReplica({ ...stage, client: stage.steady, losesDisks: stage.cast.losesDisks }),
+    start: (stage) => {
+      const deletesRecords = stage.trial.has('deletion-before-unclean-election')
+      return new LastReplica({ ...stage, client: stage.steady, losesDisks: stage.cast.losesDisks, deletesRecords })
+    },
   },
   'unavailable-partition': {
     isFinale: true,

@@ -101,6 +101,8 @@ export class Machine {
   readonly blockingSyncs: string[] = []
   /** `log.dirs` of its next processes. */
   logDirectories: readonly string[]
+  /** Reads of the files whose paths match fail with EIO, for all its processes. */
+  readonly unreadable = new Set<RegExp>()
   #earlier: EarlierData | null = null
   #hidden = 0
   /** The last of its processes before it lost data. */
@@ -124,6 +126,8 @@ export class Machine {
   begin(options: LifeOptions): Life {
     const { store, objects, trouble, isShared, lie } = options
     this.lives++
+    const isUnreadable = (path: string): boolean => this.unreadable.values().some((pattern) => pattern.test(path))
+    const disk = { lie: lie ?? null, isUnreadable }
     const life: Life = {
       broker: null,
       isStopping: false,
@@ -132,8 +136,8 @@ export class Machine {
         wallOffsetMs: () => this.wallOffsetMs,
         turnMs: this.#pace.turnMs(this.host),
       }),
-      disk: new ProcessDisk(this.disk, { lie: lie ?? null, onBlockingSync: (path) => this.#blocked(life, path) }),
-      threadDisk: new ProcessDisk(this.disk, { lie: lie ?? null }),
+      disk: new ProcessDisk(this.disk, { ...disk, onBlockingSync: (path) => this.#blocked(life, path) }),
+      threadDisk: new ProcessDisk(this.disk, disk),
       store: new SessionStore({ store, timers: this.#time, trouble, isShared }),
       objects: new ProcessObjects(objects),
       tail: new TailBudget(TAIL_BYTES_MAX),
@@ -205,6 +209,21 @@ export class Machine {
     this.#lostAfter = this.lives
   }
 
+  /** Inverts one bit of a file, durably. A second call restores it. */
+  flipBit(path: string, bit: number): void {
+    const file = this.disk.open(path)
+    const byte = Buffer.alloc(1)
+    file.readSync(byte, bit >> 3)
+    file.write(Buffer.of(byte[0]! ^ (1 << (bit & 7))), bit >> 3)
+    file.syncNow()
+    file.close()
+  }
+
+  /** Records that the machine may have lost data. */
+  damaged(): void {
+    this.#lostAfter = this.lives
+  }
+
   /** Whether the cluster knows what the machine has: it has lost nothing since a process of it has served. */
   get isWhole(): boolean {
     return this.lastServing > this.#lostAfter && ['none', 'there'].includes(this.secondDirectory)
@@ -242,6 +261,14 @@ export class Machine {
     this.disk.rename(SECOND_DIRECTORY, AWAY)
     this.disk.syncAll()
     if (!isNamed) this.logDirectories = [DATA_DIRECTORY]
+  }
+
+  /** Adds an empty second log directory, or removes the second one with its files. */
+  toggleDirectory(): void {
+    const isThere = this.secondDirectory === 'there'
+    if (isThere) this.disk.rename(SECOND_DIRECTORY, `${HIDDEN}-${++this.#hidden}`)
+    this.disk.syncAll()
+    this.logDirectories = isThere ? [DATA_DIRECTORY] : [DATA_DIRECTORY, SECOND_DIRECTORY]
   }
 
   /** Puts the disk back as it was, as the first log directory. Files that were written to its place meanwhile are hidden. */

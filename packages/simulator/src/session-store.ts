@@ -1,10 +1,13 @@
 /**
- * The metadata store as one process sees it. It is slow or down for all processes together. The leases of a process end
- * after their time to live if the store hears nothing from it, because it has died, is suspended or is cut off. After the
- * end of the process its calls have no effect.
+ * The metadata store as one process sees it. It is slow or down for all processes together. After the end of the process its calls have
+ * no effect.
+ *
+ * Leases behave as those of etcd (packages/broker/src/metadata/store/etcd/leases.ts). A lease that is not renewed ends in the process
+ * first, and in the store after its full time to live. While the store is down, leases end in all processes, but their keys stay: the
+ * store grants each lease another time to live when it returns.
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import {
   type CommitOutcome,
   type CommitRequest,
@@ -16,21 +19,40 @@ import {
 } from '@ottla/broker/metadata/store/metadata-store.ts'
 
 /** Faults of the store itself, for all processes. */
-export interface StoreTrouble {
-  /** The store answers no process. Meanwhile no lease ends, as only the store can end them. */
-  isDown: boolean
-  /** Delay of each request and of each answer, in ms. */
+export class StoreTrouble {
+  /** Delay of each request and of each response, in ms. */
   readonly delayMs: () => number
-}
+  /** Called when `isDown` changes. */
+  readonly observers = new Set<() => void>()
+  #isDown = false
 
-export const NO_TROUBLE: StoreTrouble = { isDown: false, delayMs: () => 0 }
+  constructor(delayMs: () => number = () => 0) {
+    this.delayMs = delayMs
+  }
+
+  /** The store answers no process. */
+  get isDown(): boolean {
+    return this.#isDown
+  }
+
+  set isDown(isDown: boolean) {
+    this.#isDown = isDown
+    for (const observer of [...this.observers]) observer()
+  }
+}
 
 /** How long a process that is cut off waits for an answer. */
 const UNANSWERED_MS = 500
+/** A process counts the time to live from before its last renewal. */
+const LOCAL_TTL_SHARE = 0.8
 
 interface HeldLease {
   readonly lease: Lease
   readonly ttlMs: number
+  /** Aborts when the lease has ended for the process. */
+  readonly lost: AbortController
+  localExpiry: Timer | null
+  storeExpiry: Timer | null
 }
 
 /** `still`: the process is suspended, and continues its requests later. `cut`: it gets no answer. */
@@ -52,7 +74,8 @@ export class SessionStore implements MetadataStore {
   constructor(options: { store: MetadataStore; timers: Timers; trouble?: StoreTrouble; isShared?: boolean }) {
     this.isShared = options.isShared ?? true
     this.#store = options.store
-    this.#trouble = options.trouble ?? NO_TROUBLE
+    this.#trouble = options.trouble ?? new StoreTrouble()
+    this.#trouble.observers.add(this.#updateExpiries)
     this.#timers = options.timers
   }
 
@@ -60,24 +83,20 @@ export class SessionStore implements MetadataStore {
   end(): void {
     this.#isOver = true
     this.#disposed.abort()
-    for (const held of this.#leases) this.#timers.after(this.isShared ? held.ttlMs : 0, () => this.#lose(held))
+    this.#updateExpiries()
   }
 
   /** Separates the process from the store until `goOn`. Leases end after their time to live. */
   interrupt(how: Absence): void {
     if (this.#absent !== null || this.#isOver) return
-    const absent = { how, over: deferred<void>() }
-    this.#absent = absent
-    for (const held of this.#leases) {
-      this.#timers.after(held.ttlMs, () => {
-        if (this.#absent === absent) this.#lose(held)
-      })
-    }
+    this.#absent = { how, over: deferred<void>() }
+    this.#updateExpiries()
   }
 
   goOn(): void {
     this.#absent?.over.resolve()
     this.#absent = null
+    this.#updateExpiries()
   }
 
   /** Ends all leases of a live process, and returns their number. */
@@ -92,6 +111,7 @@ export class SessionStore implements MetadataStore {
   }
 
   async commit(request: CommitRequest): Promise<CommitOutcome> {
+    if (request.lease?.isLive() === false) return await this.#whileAlive(async () => ({ type: 'conflict' }))
     try {
       return await this.#whileAlive(() => this.#store.commit(request))
     } catch (error) {
@@ -114,14 +134,16 @@ export class SessionStore implements MetadataStore {
 
   async lease(ttlMs: number): Promise<Lease> {
     const lease = await this.#whileAlive(() => this.#store.lease(ttlMs))
-    const held = { lease, ttlMs }
+    const held: HeldLease = { lease, ttlMs, lost: new AbortController(), localExpiry: null, storeExpiry: null }
     this.#leases.add(held)
+    lease.lost.addEventListener('abort', () => this.#lose(held), { once: true })
     const release = async (): Promise<void> => {
       if (this.#isOver) return
-      this.#leases.delete(held)
-      await lease.release()
+      if (this.#isConnected) return this.#lose(held)
+      held.lost.abort()
     }
-    return { ...lease, release, [Symbol.asyncDispose]: release }
+    const { signal: lost } = held.lost
+    return { epoch: lease.epoch, lost, isLive: () => !lost.aborted, release, [Symbol.asyncDispose]: release }
   }
 
   compact(before: number): Promise<void> {
@@ -161,8 +183,33 @@ export class SessionStore implements MetadataStore {
     throw new StoreUnavailable(`Cannot reach the metadata store: ${why}`)
   }
 
+  get #isConnected(): boolean {
+    return !this.#isOver && this.#absent === null && !this.#trouble.isDown
+  }
+
+  /** Starts the timers of leases that are not renewed any more, and stops those of leases that are renewed again. */
+  readonly #updateExpiries = (): void => {
+    const keep = (timer: Timer | null, isRunning: boolean, start: () => Timer): Timer | null => {
+      if (!isRunning) timer?.cancel()
+      return isRunning ? (timer ?? start()) : null
+    }
+    for (const held of this.#leases) {
+      const isExpiring = !this.#isConnected || held.lost.signal.aborted
+      const ttlMs = this.#isOver && !this.isShared ? 0 : held.ttlMs
+      held.localExpiry = keep(held.localExpiry, isExpiring && !this.#isOver, () => {
+        return this.#timers.after(ttlMs * LOCAL_TTL_SHARE, () => held.lost.abort())
+      })
+      held.storeExpiry = keep(held.storeExpiry, isExpiring && !this.#trouble.isDown, () => {
+        return this.#timers.after(ttlMs, () => this.#lose(held))
+      })
+    }
+  }
+
   #lose(held: HeldLease): void {
-    this.#leases.delete(held)
+    if (!this.#leases.delete(held)) return
+    held.localExpiry?.cancel()
+    held.storeExpiry?.cancel()
+    if (!this.#isOver) held.lost.abort()
     void held.lease.release()
   }
 

@@ -37,6 +37,7 @@ export function stageOf(parts: StageParts) {
     leaderOf: (place: Place): number => rest.leaderOf(place),
     inSync: (place: Place): readonly number[] => rest.inSync(place),
     highWatermark: (place: Place): number => rest.leading(place)?.highWatermark ?? Number.POSITIVE_INFINITY,
+    logStartOffset: (place: Place): number | null => rest.leading(place)?.logStartOffset ?? null,
     committed: (place: Place) => committedLog(cluster, place),
     isStable: (place: Place): boolean => {
       const led = rest.leading(place)

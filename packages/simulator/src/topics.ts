@@ -23,6 +23,10 @@ export const LARGE = 'large'
 export const CACHED = 'cached'
 /** Gets records only in transactions. */
 export const TRANSACTED = 'transacted'
+/** Gets the transactions of one producer without a pause between them. */
+export const STREAMED = 'streamed'
+/** The same with `write.caching`. */
+export const STREAMED_CACHED = 'streamed-cached'
 /** Gets copies of the committed records of `transacted`, also in transactions. */
 export const COPIED = 'copied'
 /** Gets copies of the records of `bounded`, unless they are deleted before. */
@@ -34,6 +38,11 @@ export const PIPELINED = 'pipelined'
 
 export const STRICT_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
 export const TRANSACTED_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TRANSACTED, partition }))
+export const STREAMED_PLACES: readonly Place[] = [0, 1, 2].map((partition) => ({ topic: STREAMED, partition }))
+export const STREAMED_CACHED_PLACES: readonly Place[] = [0, 1].map((partition) => ({
+  topic: STREAMED_CACHED,
+  partition,
+}))
 export const COPIED_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: COPIED, partition }))
 export const REMAINS_PLACE: Place = { topic: REMAINS, partition: 0 }
 export const MIXED_PLACE: Place = { topic: MIXED, partition: 0 }
@@ -54,6 +63,8 @@ export const PLACES: readonly Place[] = [
   NEWEST_PLACE,
   CACHED_PLACE,
   ...TRANSACTED_PLACES,
+  ...STREAMED_PLACES,
+  ...STREAMED_CACHED_PLACES,
   ...COPIED_PLACES,
   REMAINS_PLACE,
   PIPELINED_PLACE,
@@ -87,9 +98,6 @@ export const SETTINGS = {
   'group.share.heartbeat.interval.ms': '500',
   'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector',
   'broker.session.timeout.ms': '3000',
-  'replica.lag.time.max.ms': '4000',
-  'log.flush.offset.checkpoint.interval.ms': '5000',
-  'log.cleaner.backoff.ms': '2000',
   'log.retention.check.interval.ms': String(RETENTION_CHECK_MS),
   'log.initial.task.delay.ms': '1000',
 }
@@ -135,7 +143,7 @@ export function newTopics(
     ...topic,
     assignments: topic.assignments.map((replicas) => {
       const all = replicas.filter((id) => brokers.includes(id))
-      return areAlone && topic.name === TRANSACTED ? all.slice(0, 1) : all
+      return areAlone && [TRANSACTED, STREAMED].includes(topic.name) ? all.slice(0, 1) : all
     }),
     configs: {
       ...topic.configs,
@@ -179,6 +187,23 @@ function topicsOfThree(configs: { readonly [name: string]: string }) {
       configs: { ...configs, 'retention.ms': '-1' },
       assignments: [
         [1, 3, 2],
+        [2, 3, 1],
+      ],
+    },
+    {
+      name: STREAMED,
+      configs: { ...configs, 'retention.ms': '-1' },
+      assignments: [
+        [1, 2, 3],
+        [2, 3, 1],
+        [3, 1, 2],
+      ],
+    },
+    {
+      name: STREAMED_CACHED,
+      configs: { ...configs, 'retention.ms': '-1', 'write.caching': 'true' },
+      assignments: [
+        [1, 2, 3],
         [2, 3, 1],
       ],
     },

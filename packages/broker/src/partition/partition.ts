@@ -265,6 +265,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** At the start, in each new leader epoch, and where the log was cut after the election. */
   #takeRole(): void {
+    this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
     if (!this.isLeader) {
       this.#leader?.end()
       this.#leader = null
@@ -341,6 +342,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       topicName,
       index,
       leaderEpoch,
+      probes: this.#cluster.probes,
       log: this.#log,
       get logStartOffset() {
         return start()
@@ -571,6 +573,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   #logFailed(error: Error): void {
     this.#isOffline = true
+    this.#cluster.probes?.reach('partition.log-failed')
     this.epochs.logFailed(this.#image)
     this.#logger.error(
       'A partition is offline on this broker, as its log has failed: look at the disk. It is opened again when disk and files are there',

@@ -2,6 +2,7 @@
  * The register of all partitions that this broker holds: it takes over new images, and adds, changes and removes partitions as
  * they say. log-opener.ts opens their logs, and partition-directories.ts knows which directory belongs to which partition.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { LayeredMap } from '@ottla/base/layered-map.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -9,6 +10,7 @@ import type { BrokerConfig } from '../config.ts'
 import type { LogDirectoryCheckpoints } from '../log/files/checkpoint-file.ts'
 import { DelayedRemovals } from '../log/files/delayed-removals.ts'
 import { emptyImage, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../probes/probes.ts'
 import { type Held, lowerCheckpoints } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import type { Partition } from './partition.ts'
@@ -23,7 +25,7 @@ import { LogRetention } from './upkeep/log-retention.ts'
 import { LostFiles, lostFileOf } from './upkeep/lost-files.ts'
 import { rememberLogs } from './upkeep/remember-logs.ts'
 
-export interface PartitionsOptions extends LogOpenerOptions {
+export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly cluster: ClusterPorts

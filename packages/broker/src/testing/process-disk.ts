@@ -19,12 +19,15 @@ export interface ProcessDiskOptions {
   readonly lie?: Lie | null
   /** Called for each sync that the event loop waits for. */
   readonly onBlockingSync?: (path: string) => void
+  /** Whether reads of the file fail with EIO now. */
+  readonly isUnreadable?: (path: string) => boolean
 }
 
 export class ProcessDisk implements BlockingDisk {
   readonly #disk: BlockingDisk
   readonly #lie: Lie | null
   readonly #onBlockingSync: (path: string) => void
+  readonly #isUnreadable: (path: string) => boolean
   readonly #locks: DirectoryLock[] = []
   readonly #openFiles = new Set<ProcessFile>()
   #isOver = false
@@ -33,6 +36,7 @@ export class ProcessDisk implements BlockingDisk {
     this.#disk = disk
     this.#lie = options.lie ?? null
     this.#onBlockingSync = options.onBlockingSync ?? (() => undefined)
+    this.#isUnreadable = options.isUnreadable ?? (() => false)
   }
 
   /** Ends the process. The kernel releases its locks. */
@@ -65,6 +69,11 @@ export class ProcessDisk implements BlockingDisk {
   /** The event loop waits for a sync. */
   blocks(path: string): void {
     this.#onBlockingSync(path)
+  }
+
+  /** Throws if the file cannot be read. */
+  reads(path: string): void {
+    if (this.#isUnreadable(path)) throw new DiskError(`Cannot read "${path}": injected EIO`, 'EIO')
   }
 
   closed(file: ProcessFile): void {
@@ -109,7 +118,9 @@ export class ProcessDisk implements BlockingDisk {
   }
 
   readFile(path: string): Buffer {
-    return this.alive.readFile(path)
+    const content = this.alive.readFile(path)
+    this.reads(path)
+    return content
   }
 
   replaceFile(path: string, content: Uint8Array): void {
@@ -152,10 +163,12 @@ class ProcessFile implements BlockingDiskFile {
   }
 
   readSync(into: Uint8Array, position: number): number {
+    this.#disk.reads(this.path)
     return this.#alive.readSync(into, position)
   }
 
   async read(into: Uint8Array, position: number): Promise<number> {
+    this.#disk.reads(this.path)
     return this.#alive.read(into, position)
   }
 

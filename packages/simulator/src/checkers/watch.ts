@@ -5,7 +5,7 @@
 import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
 import type { Partition } from '@ottla/broker/partition/partition.ts'
 import type { SimulatedCluster } from '../cluster.ts'
-import { CACHED, COPIED, TRANSACTED } from '../topics.ts'
+import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
 import type { Events } from './events.ts'
 import { InSyncSets, type Replica } from './in-sync.ts'
 import { Invariants } from './invariants.ts'
@@ -14,7 +14,7 @@ import { Life } from './life.ts'
 import { LogLines } from './log-lines.ts'
 
 const GROUPS = '__consumer_offsets'
-const IN_TRANSACTIONS = [TRANSACTED, COPIED]
+const IN_TRANSACTIONS = [TRANSACTED, STREAMED, COPIED]
 
 interface Observed {
   readonly leaderEpoch: number

@@ -2,6 +2,7 @@
 import { ClientFaults } from './client-faults.ts'
 import { DiskFaults } from './disk-faults.ts'
 import type { Fault, FaultHost } from './fault.ts'
+import { FileFaults } from './file-faults.ts'
 import { JointFaults } from './joint-faults.ts'
 import { NetworkFaults } from './network-faults.ts'
 import { ObjectFaults } from './object-faults.ts'
@@ -28,9 +29,10 @@ export function clusterFaults(host: FaultHost, tolerance: Tolerance = {}): reado
   const stores = new StoreFaults(host)
   const groups = [
     ...[processes, stores, new ClientFaults(host), new NetworkFaults(host), new DiskFaults(host)],
+    new FileFaults(host, { processes, losesDisks }),
     new JointFaults(host, { processes, stores }),
     ...(losesDisks ? [new OldDataFaults(host, processes)] : []),
   ]
-  const excluded = hasExpiringRecords ? ['full-disk', 'broker-clock'] : []
+  const excluded = hasExpiringRecords ? ['full-disk', 'broker-clock', 'unreadable-log-file'] : []
   return [...groups.flatMap(({ all }) => all), ...objects].filter(([name]) => !excluded.includes(name))
 }

@@ -3,6 +3,7 @@
  * arrive late; several leaders die one after another.
  */
 import { NO_CONTROLLER, NO_LEADER } from '@ottla/broker/metadata/image/metadata-image.ts'
+import { SECOND_DIRECTORY } from '../machine.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 import type { StoreFaults } from './store-faults.ts'
@@ -18,6 +19,8 @@ const MISSED_MS_MIN = 300
 const MISSED_MS_MAX = 1_500
 /** Long enough for a new leader to be elected and to write some records. */
 const REIGN_MS_MAX = 3_000
+/** How long an operator waits for the shutdown of all brokers. */
+const SHUTDOWN_MS = 2_000
 
 interface Roles {
   readonly id: number
@@ -29,16 +32,21 @@ export class JointFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
+  #isHealed = false
 
   constructor(host: FaultHost, { processes, stores }: { processes: ProcessFaults; stores: StoreFaults }) {
     this.#host = host
     this.#processes = processes
     this.#stores = stores
+    host.atTheEnd(() => {
+      this.#isHealed = true
+    })
   }
 
   get all(): readonly Fault[] {
     return [
       ['power-loss-of-all', (id) => this.#powerOfAll(id)],
+      ['log-dirs-change', () => this.#changeDirectories()],
       ['flapping-follower', () => this.#comesAndGoes()],
       ['leaders-die-in-turn', (id) => this.#leadersDieInTurn(id)],
       ['brokers-die-one-by-one', (id) => this.#dieOneByOne(id)],
@@ -54,6 +62,41 @@ export class JointFaults {
     // The brokers start one after another, or all at once.
     if (random.below(2) === 0) for (const one of cluster.ids) later(() => this.#host.start(one))
     else later(() => cluster.ids.forEach((one) => void this.#host.start(one)))
+  }
+
+  /**
+   * An operator shuts all brokers down, and changes their `log.dirs`: a broker with one directory gets a second, and a second one without
+   * partitions is removed.
+   */
+  #changeDirectories(): void {
+    const { cluster, events, log, start } = this.#host
+    if (cluster.ids.some((id) => cluster.serving(id) === null)) return
+    const stopped = new Set<number>()
+    const restart = (): void => {
+      for (const id of stopped) {
+        const state = cluster.secondDirectory(id)
+        const isUnused =
+          state === 'there' &&
+          cluster
+            .disk(id)
+            .list(SECOND_DIRECTORY)
+            .every((entry) => !entry.isDirectory)
+        if (cluster.isRunning(id) || (state !== 'none' && !isUnused)) continue
+        cluster.toggleDirectory(id)
+        events.count('log directories changed')
+        log(`broker ${id} ${isUnused ? 'loses its unused' : 'gets a'} second log directory`)
+      }
+      for (const id of stopped) start(id)
+      stopped.clear()
+    }
+    this.#host.after(SHUTDOWN_MS, restart)
+    const endMs = cluster.time.monotonicMs() + SHUTDOWN_MS
+    for (const id of cluster.ids) {
+      this.#processes.stop(id, () => {
+        stopped.add(id)
+        if (stopped.size === cluster.ids.length || cluster.time.monotonicMs() >= endMs || this.#isHealed) restart()
+      })
+    }
   }
 
   /**

@@ -15,6 +15,7 @@ export class NetworkFaults {
   get all(): readonly Fault[] {
     return [
       ['broker-partition', (id) => this.#cut(broker(id), this.#otherBroker(id))],
+      ['isolation', (id) => this.#isolate(id)],
       ['client-partition', (id) => this.#cut(...this.#eitherWay(id))],
       ['slow-broker-link', (id) => this.#slow(broker(id), this.#otherBroker(id))],
       ['slow-client-link', (id) => this.#slow(...this.#eitherWay(id))],
@@ -32,6 +33,19 @@ export class NetworkFaults {
     else cluster.network.cut(from, to)
     const endMs = later(() => cluster.network.heal(from, to))
     log(`${from} ${isOneWay ? 'does not reach' : 'is cut off from'} ${to} until ${endMs}`)
+  }
+
+  /** The broker reaches neither other brokers nor the store, but its clients still reach it. Its links return one by one. */
+  #isolate(id: number): void {
+    const { cluster, events, log, later } = this.#host
+    events.count('isolation')
+    cluster.cutFromStore(id)
+    const endsMs = [later(() => cluster.healToStore(id))]
+    for (const other of cluster.ids.filter((other) => other !== id)) {
+      cluster.network.cut(broker(id), broker(other))
+      endsMs.push(later(() => cluster.network.heal(broker(id), broker(other))))
+    }
+    log(`${broker(id)} is cut off from the store and from each other broker until ${endsMs.join(', ')}`)
   }
 
   #slow(from: string, to: string): void {

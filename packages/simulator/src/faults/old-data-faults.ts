@@ -2,25 +2,13 @@
  * Brokers that come back with older data than the cluster knows them to have: from a backup or a snapshot, or with a log directory
  * whose disk was away for a while.
  */
+import { type DiskChange, restartChanged } from './changed-restart.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 /** How old the data are when they come back. */
-const AGE_MS_MIN = 1_000
-const AGE_MS_MAX = 8_000
-/** The time for which the broker with old data is alone. Mostly long enough for it to lead, if the controller lets it. */
-const ALONE_MS_MAX = 6_000
-/** Between two brokers that stop. */
-const STEP_MS_MAX = 1_000
-/** Makes a broker catch up slowly. */
-const SLOW_SYNC_MS = 200
-
-/** How a broker that does not run gets old data. */
-interface OldData {
-  /** Whether the broker loses what it has written since. Then the rules for replaced disks hold. */
-  readonly isLoss: boolean
-  readonly putBack: () => void
-}
+const AGE_MS_MIN = 300
+const AGE_MS_MAX = 2_000
 
 export class OldDataFaults {
   readonly #host: FaultHost
@@ -41,12 +29,13 @@ export class OldDataFaults {
     const hasTwo = cluster.secondDirectory(id) !== 'none'
     const old = hasTwo && random.below(2) === 0 ? this.#directoryAway(id) : this.#copied(id)
     if (old === null) return
-    const comeBack = random.below(2) === 0 ? () => this.#firstOfAll(id, old) : () => this.#besideOne(id, old)
-    after(AGE_MS_MIN + random.below(AGE_MS_MAX), comeBack)
+    after(AGE_MS_MIN + random.below(AGE_MS_MAX), () =>
+      restartChanged(this.#host, Object.assign(old, { id, processes: this.#processes })),
+    )
   }
 
   /** While the broker runs, or between two of its processes. */
-  #copied(id: number): OldData {
+  #copied(id: number): DiskChange {
     const { cluster, events, random, log } = this.#host
     const copy = (): void => {
       events.count('data copied')
@@ -59,17 +48,17 @@ export class OldDataFaults {
       if (!isSnapshot) copy()
       this.#host.start(id)
     })
-    const putBack = (): void => {
+    const change = (): void => {
       if (!cluster.hasOldCopy(id)) return
       events.count('old copy restored')
       cluster.replaceDisk(id, { isRestored: true })
       log(`broker ${id} gets a disk with the old copy`)
     }
-    return { isLoss: true, putBack }
+    return { isLoss: true, change }
   }
 
   /** Until its disk is back, `log.dirs` names an empty directory in its place, or only the other directory. */
-  #directoryAway(id: number): OldData | null {
+  #directoryAway(id: number): DiskChange | null {
     const { cluster, events, random, log } = this.#host
     if (cluster.secondDirectory(id) === 'there') {
       const isNamed = random.below(2) === 0
@@ -81,7 +70,7 @@ export class OldDataFaults {
       this.#host.start(id)
     }
     const isThere = (): boolean => ['none', 'there'].includes(cluster.secondDirectory(id))
-    const putBack = (): void => {
+    const change = (): void => {
       if (isThere()) return
       events.count('log directory back')
       cluster.returnDirectory(id)
@@ -92,44 +81,7 @@ export class OldDataFaults {
       get isLoss() {
         return cluster.secondDirectory(id) === 'replaced'
       },
-      putBack,
+      change,
     }
-  }
-
-  /** All brokers die, and this one comes back first. */
-  #firstOfAll(id: number, old: OldData): void {
-    const { cluster, random, after } = this.#host
-    if (old.isLoss && !this.#processes.isSpare(id)) return
-    for (const one of cluster.ids) {
-      if (!cluster.isRunning(one)) continue
-      this.#processes.end(one, { power: random.below(2) === 0 })
-      if (one !== id) after(random.below(ALONE_MS_MAX), () => this.#host.start(one))
-    }
-    old.putBack()
-    this.#host.start(id)
-  }
-
-  /** Another broker is away, and the third one stops as soon as this one is back. */
-  #besideOne(id: number, old: OldData): void {
-    const { cluster, random, after, pick } = this.#host
-    const away = pick(cluster.ids.filter((other) => other !== id))
-    const last = cluster.ids.find((other) => other !== id && other !== away)!
-    const stops = (other: number): void => {
-      this.#processes.stop(other, () => after(random.below(ALONE_MS_MAX), () => this.#host.start(other)))
-    }
-    stops(away)
-    const backMs = random.below(STEP_MS_MAX)
-    after(backMs, () => {
-      if (old.isLoss && !this.#processes.isSpare(id)) return
-      if (cluster.isRunning(id)) this.#processes.end(id, { power: false })
-      old.putBack()
-      this.#host.start(id)
-    })
-    // Until then it catches up slowly.
-    cluster.slowSyncs(id, SLOW_SYNC_MS)
-    after(backMs + random.below(STEP_MS_MAX), () => {
-      stops(last)
-      cluster.slowSyncs(id)
-    })
   }
 }

@@ -22,6 +22,7 @@ export class StoreFaults {
     return [
       ['store-partition', (id) => this.#cut(id)],
       ['lost-lease', (id) => this.loseLease(id)],
+      ['replaced-unawares', (id) => this.#replaceUnawares(id)],
       ['store-outage', () => this.#down()],
       ['slow-store', () => this.#slow()],
       ['broker-clock', (id) => this.#jumpClock(id)],
@@ -42,6 +43,13 @@ export class StoreFaults {
     cluster.cutFromStore(id)
     const endMs = later(() => cluster.healToStore(id))
     log(`broker ${id} does not reach the store until ${endMs}`)
+  }
+
+  /** The store ends the broker's session, and the broker keeps running without learning who leads in its place. */
+  #replaceUnawares(id: number): void {
+    if (this.#host.cluster.serving(id) === null) return
+    this.#cut(id)
+    this.loseLease(id)
   }
 
   #down(): void {

@@ -9,7 +9,7 @@ export async function runCase(one: Case): Promise<Omit<Result, 'cpuMs'>> {
   const scenario = SCENARIOS.find(({ name }) => name === one.focus)
   if (scenario === undefined) throw new Error(`There is no scenario "${one.focus}"`)
   const without = [...(one.without ?? []), ...featuresOfKnownFaults(scenario, one.known)]
-  const trial = new Trial({ seed: one.seed, faultsMs: one.faultsMs ?? scenario.faultsMs, without })
+  const trial = new Trial({ seed: one.seed, scenario: one.focus, faultsMs: one.faultsMs ?? scenario.faultsMs, without })
   const anomalies = await scenario.run(trial).catch((error: Error) => [`exception: ${error.stack}`])
   const { transcript, features, counts, pairs } = trial
   const ran = { ...one, faultsMs: trial.faultsMs }

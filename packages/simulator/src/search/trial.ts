@@ -9,6 +9,8 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 
 export interface TrialOptions {
   readonly seed: number
+  /** Makes the choices for one seed differ between scenarios. */
+  readonly scenario?: string
   /** The simulated time with faults. */
   readonly faultsMs: number
   /** The features that are off, whatever the seed chooses. */
@@ -27,17 +29,19 @@ export class Trial {
   readonly transcript: string[] = []
   /** The source of the transcript's timestamps. */
   clock: Pick<Clock, 'monotonicMs'> | null = null
+  readonly #scenario: string
   readonly #without: ReadonlySet<string>
 
-  constructor({ seed, faultsMs, without = [] }: TrialOptions) {
+  constructor({ seed, scenario = '', faultsMs, without = [] }: TrialOptions) {
     this.seed = seed
     this.faultsMs = faultsMs
+    this.#scenario = scenario
     this.#without = new Set(without)
   }
 
   /** An independent stream of random numbers. */
   random(stream: string): Random {
-    return seededRandom(`${stream} of ${this.seed}`)
+    return seededRandom(`${stream} of ${this.#scenario} ${this.seed}`)
   }
 
   /** Whether the run has the feature, as one run in `oneIn` does. */
@@ -48,7 +52,7 @@ export class Trial {
   /** One of the values. The first is the plain one, which the run uses if the feature is off. */
   pick<const T>(feature: string, values: readonly [T, ...T[]]): T {
     const index = this.random(feature).below(values.length)
-    return values[index > 0 && this.#enable(feature) ? index : 0]!
+    return values[values[index] !== values[0] && this.#enable(feature) ? index : 0]!
   }
 
   /** `count` of the features, or fewer if some of the chosen ones are off (swarm testing: Groce et al., ISSTA 2012). */

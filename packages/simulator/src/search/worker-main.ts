@@ -16,16 +16,20 @@ const bug = PLANTED_BUGS.find(({ name }) => name === process.argv[2])
 if (bug !== undefined) plant(bug)
 letCompositeSignalsGo()
 const loading = import('./run-case.ts')
-let reportedMs = 0
 
-process.on('disconnect', () => process.exit())
-process.on('message', async ({ case: one, isVerbose }: Job) => {
-  const { runCase } = await loading
-  Error.stackTraceLimit = isVerbose ? STACK_FRAMES_MAX : 0
-  const ran = await runCase(one)
-  const { user, system } = process.cpuUsage()
-  const cpuMs = (user + system) / 1000 - reportedMs
-  reportedMs += cpuMs
-  const transcript = isVerbose || ran.anomalies.length > 0 ? ran.transcript : []
-  process.send!({ ...ran, transcript, cpuMs } satisfies Result)
-})
+serve()
+
+function serve(): void {
+  let reportedMs = 0
+  process.on('disconnect', () => process.exit())
+  process.on('message', async ({ case: one, isVerbose }: Job) => {
+    const { runCase } = await loading
+    Error.stackTraceLimit = isVerbose ? STACK_FRAMES_MAX : 0
+    const ran = await runCase(one)
+    const { user, system } = process.cpuUsage()
+    const cpuMs = (user + system) / 1000 - reportedMs
+    reportedMs += cpuMs
+    const transcript = isVerbose || ran.anomalies.length > 0 ? ran.transcript : []
+    process.send!({ ...ran, transcript, cpuMs } satisfies Result)
+  })
+}

@@ -5,7 +5,7 @@
  */
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { createTopics, electLeaders } from '@ottla/client/admin.ts'
+import { createTopics, deleteRecords, electLeaders } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import type { Events } from '../checkers/events.ts'
@@ -29,6 +29,10 @@ export interface LastReplicaOptions {
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
   readonly losesDisks: boolean
+  /** Whether an operator deletes records while two replicas are left. */
+  readonly deletesRecords: boolean
+  /** The log start offset of the leader. */
+  readonly logStartOffset: (place: Place) => number | null
 }
 
 const PLACE: Place = { topic: 'last-replica', partition: 0 }
@@ -44,6 +48,9 @@ export class LastReplica implements Workload {
   readonly #options: LastReplicaOptions
   readonly #random: Random
   readonly #stop = new AbortController()
+  /** The cluster has confirmed that the records below this offset are deleted. */
+  #deletedTo = 0
+  #finalStart = 0
   #left = 'no last replica has been lost'
   #running: Promise<void> = Promise.resolve()
 
@@ -64,7 +71,12 @@ export class LastReplica implements Workload {
 
   check(logs: FinalLogs): string[] {
     const values = new Set(logs(PLACE).records.map(({ value }) => value))
-    const gone = ['of all', 'of two'].filter((value) => !values.has(value))
+    const gone = ['of all', 'of two'].slice(this.#deletedTo).filter((value) => !values.has(value))
+    if (this.#finalStart < this.#deletedTo) {
+      return [
+        `deletion undone: after an unclean election the log starts at ${this.#finalStart}, not at ${this.#deletedTo}`,
+      ]
+    }
     return gone.map((value) => `unclean loss: a live replica had the record "${value}", which is gone`)
   }
 
@@ -97,7 +109,8 @@ export class LastReplica implements Workload {
     const send = (value: string) => producer.send(PLACE.topic, { partition: 0, value })
     await send('of all')
     await stop(least)
-    await send('of two')
+    const { offset } = await send('of two')
+    if (this.#options.deletesRecords) await this.#deleteBelow(offset! + this.#random.below(2))
     await stop(most)
     await send('of the last')
     await stop(last)
@@ -112,6 +125,13 @@ export class LastReplica implements Workload {
     if (!isDiskLost) await start(last, { isDiskLost })
     // Only then all replicas have what the leader has.
     await this.#until(() => inSync(PLACE).length === brokers.length)
+    this.#finalStart = this.#options.logStartOffset(PLACE) ?? 0
+  }
+
+  async #deleteBelow(beforeOffset: number): Promise<void> {
+    const [done] = await deleteRecords(this.#options.client, [{ ...PLACE, beforeOffset }], { timeoutMs: TIMEOUT_MS })
+    if (done?.error !== null) throw done?.error
+    this.#deletedTo = done.logStartOffset
   }
 
   async #elect(): Promise<boolean> {

@@ -14,6 +14,7 @@
  * Parked answers may be sent in the new epoch: its high watermark passes a record only when all in-sync replicas have
  * this log up to that record.
  */
+
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { Semaphore } from '@ottla/base/semaphore.ts'
@@ -26,6 +27,7 @@ import { emptyImage, type MetadataImage, type Uuid } from '../../metadata/image/
 import { imageChange } from '../../metadata/image/topic-changes.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { InternalTopic, type InternalTopicOptions } from './internal-topic.ts'
 import { MachineRunner, type RunnerEnd } from './machine-runner.ts'
 import { replay } from './replay.ts'
@@ -41,7 +43,7 @@ const READ_AGAIN_MS = 5000
 const LOADS_MAX = 4
 
 /** What a coordinator needs of its broker. */
-export interface CoordinatorParts extends Omit<InternalTopicOptions, 'topicName'> {
+export interface CoordinatorParts extends WithProbes, Omit<InternalTopicOptions, 'topicName'> {
   readonly clock: Clock
   readonly timers: Timers
 }
@@ -218,7 +220,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const tenure = this.#tenures.get(index)
     if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
     // A new coordinator may know members and offsets that this state lacks: "unknown member" would be a wrong answer.
-    if (tenure.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
+    const isAbandoned = tenure.partition?.leaderRole?.isAbandoned === true
+    if (isAbandoned || this.#options.probes?.buggify('coordinator.abandoned')) return 'NOT_COORDINATOR'
     return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
@@ -261,6 +264,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     tenure.reload?.cancel()
     tenure.state = 'loading'
     tenure.partition = partition
+    this.#options.probes?.reach('coordinator.loading')
     const loaded = this.#tryLoad(tenure, partition).catch((error: unknown) => {
       if (!tenure.ended.signal.aborted) this.#loadFailed(tenure, partition, error)
     })
@@ -310,6 +314,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
       onEnd: (end) => this.#ended(tenure, partition, end),
     })
     tenure.runner = runner
+    this.#options.probes?.reach('coordinator.loaded')
     runner.begin()
     // The first step of the runner may have ended it.
     if (tenure.runner === runner) tenure.state = 'active'

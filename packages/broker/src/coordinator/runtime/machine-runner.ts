@@ -20,6 +20,7 @@
  * - Transactions: the records are refused, and so is every answer that would have to wait. The producer hears at once why it
  *   cannot go on, and not after its own time limit that nobody has answered.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -31,6 +32,7 @@ import type { Codec } from '@ottla/protocol/records/compression.ts'
 import type { ImageChange } from '../../metadata/image/topic-changes.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { isLoss, mappedWriteError } from './append-errors.ts'
 import { CommittedAnswers } from './committed-answers.ts'
 import { Deadlines } from './deadlines.ts'
@@ -64,7 +66,7 @@ const DUE_AGAIN_MS = 500
  */
 export type RunnerEnd = 'resigned' | 'lost' | 'broken'
 
-export interface MachineRunnerOptions<M extends Machine> {
+export interface MachineRunnerOptions<M extends Machine> extends WithProbes {
   readonly partition: Partition
   readonly machine: M
   readonly clock: Clock
@@ -241,6 +243,7 @@ export class MachineRunner<M extends Machine> {
   #appended(endOffset: number): void {
     assert(endOffset > this.#stateEndOffset, 'The log has grown by what the coordinator has appended')
     this.#stateEndOffset = endOffset
+    this.#options.probes?.reach('coordinator.appended')
   }
 
   /**

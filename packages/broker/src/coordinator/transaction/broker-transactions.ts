@@ -2,6 +2,7 @@
  * Joins the two roles of a broker in transactions: it coordinates its transactional ids, and as the leader of partitions it
  * asks other coordinators. Questions to this broker itself need no connection.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
@@ -12,6 +13,7 @@ import type { ControllerClient } from '../../metadata/commands/controller-client
 import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
 import { mayBeginUnstored, transactionVersion } from '../../metadata/image/features.ts'
 import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
 import type { BrokerLines } from '../runtime/broker-connections.ts'
 import { enlist } from './add-partitions.ts'
@@ -20,7 +22,7 @@ import { LeaderTransactions } from './leader-transactions.ts'
 import { TransactionCoordinator, type TransactionCoordinatorOptions } from './transaction-coordinator.ts'
 import { markPartitions } from './write-markers.ts'
 
-export interface TransactionsOptions {
+export interface TransactionsOptions extends WithProbes {
   readonly brokerId: number
   readonly partitions: TransactionCoordinatorOptions['partitions']
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>

@@ -10,6 +10,7 @@
  * The producer's next transaction may have begun at a partition before. If its producer has lost the id since (`giveUpNext` in
  * transaction-machine.ts), the partition gets another marker, which aborts it.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
@@ -20,6 +21,7 @@ import type { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.
 import type { RequestInputOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
 import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { PartitionPlace } from './decisions.ts'
 import {
   isPrepared,
@@ -32,7 +34,7 @@ import {
 export type MarkersRequest = RequestInputOf<typeof WriteTxnMarkers>
 export type MarkersResponse = ResponseInputOf<typeof WriteTxnMarkers>
 
-export interface MarkerDeliveryOptions {
+export interface MarkerDeliveryOptions extends WithProbes {
   readonly image: () => MetadataImage
   /** Asks a broker, which may be this one. Rejects if there is no answer. */
   readonly write: (brokerId: number, request: MarkersRequest) => Promise<MarkersResponse>
@@ -111,6 +113,7 @@ export class MarkerDelivery implements Disposable {
     const beganMs = this.#options.clock.monotonicMs()
     const delivery: Delivery = { ...ended, left, beganMs, over: deferred<void>(), isOver: false }
     this.#deliveries.set(transaction.transactionalId, delivery)
+    this.#options.probes?.reach('transaction.prepared')
     this.#route(delivery, [...left.values()])
   }
 
@@ -205,6 +208,7 @@ export class MarkerDelivery implements Disposable {
     } catch (error) {
       this.#options.logger.debug('A broker did not answer to markers of transactions: trying again', { leader, error })
     }
+    if (this.#options.probes?.buggify('transaction.marker-response-lost')) response = null
     for (const [i, marker] of markers.entries()) this.#heed(marker, response?.markers[i])
   }
 
@@ -235,6 +239,7 @@ export class MarkerDelivery implements Disposable {
 
   #nextBegun(delivery: Delivery, places: readonly PartitionPlace[]): void {
     const { transaction } = delivery
+    this.#options.probes?.reach('transaction.next-found')
     if (transaction.nextProducerId !== NO_PRODUCER_ID) return this.#route(delivery, places, true)
     this.#options.onNextBegun(transaction, places)
     for (const place of places) this.#marked(delivery, place)
@@ -246,6 +251,7 @@ export class MarkerDelivery implements Disposable {
 
   #endIfMarked(delivery: Delivery): void {
     if (delivery.isOver || delivery.left.size > 0) return
+    this.#options.probes?.reach('transaction.markers-delivered')
     // This comes first, so that a request that waited finds the transaction complete.
     this.#options.onDelivered(delivery.transaction)
     this.#remove(delivery)

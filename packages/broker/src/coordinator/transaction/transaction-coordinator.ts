@@ -48,7 +48,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   readonly #markers: MarkerDelivery
 
   constructor(options: TransactionCoordinatorOptions) {
-    const { config, finalized, image, clock, timers, logger, writeMarkers } = options
+    const { config, finalized, image, clock, timers, logger, probes, writeMarkers } = options
     const settings = () => ({
       finalized: finalized(),
       timeoutCheckMs: config().int('transaction.abort.timed.out.transaction.cleanup.interval.ms'),
@@ -60,7 +60,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     super({
       ...options,
       topicName: TRANSACTION_TOPIC,
-      makeMachine: () => new TransactionMachine({ settings, onPrepared, onNextOverdue }),
+      makeMachine: () => new TransactionMachine({ settings, onPrepared, onNextOverdue, probes }),
       settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: false }),
     })
     this.#options = options
@@ -74,6 +74,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
       clock,
       timers,
       logger,
+      probes,
     })
   }
 
@@ -118,8 +119,11 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   beginNext(request: Identified<ProducerIdAndEpoch & PartitionPlace>): boolean {
     const partition = this.topic.ledPartitionOf(request.transactionalId)
     if (partition?.leaderRole?.isKnownToSuccessors !== true) return false
-    const machine = this.activeMachine(request.transactionalId)
-    return machine?.beginNext(request, this.#options.clock.wallMs()) === true
+    const { clock, probes } = this.#options
+    if (probes?.buggify('transaction.begin-with-record')) return false
+    const hasBegun = this.activeMachine(request.transactionalId)?.beginNext(request, clock.wallMs()) === true
+    if (hasBegun) probes?.reach('transaction.begun-without-record')
+    return hasBegun
   }
 
   /** Resolves with the producer id and epoch of the next transaction, as soon as the decision is stored. */
@@ -192,6 +196,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
 
   /** If it fails, the machine asks for it again. */
   async #giveUpNext(transaction: Transaction): Promise<void> {
+    this.#options.probes?.reach('transaction.next-overdue')
     const newProducerId = await this.#options.producerIds.next()
     await this.ask<null>(transaction.transactionalId, (machine, ticket) =>
       machine.giveUpNext({ transaction, newProducerId }, ticket),

@@ -16,8 +16,10 @@
  * Readers of the others must not wait for that. So a transaction that has begun in this way loses its producer when its time is over
  * (`giveUpNext`): the decision is stored again with another producer id for what comes later, and markers abort what has begun.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import {
   type Answer,
   answer,
@@ -70,7 +72,7 @@ export interface TransactionSettings {
   readonly expirationMs: number
 }
 
-export interface TransactionMachineOptions {
+export interface TransactionMachineOptions extends WithProbes {
   readonly settings: () => TransactionSettings
   /**
    * The decision to end this transaction is replicated: its partitions get their markers now. May be called again while the
@@ -324,13 +326,17 @@ export class TransactionMachine implements Machine {
       this.#waitOn(present)
       return step({ answers: [this.#handOn(present)], timers: [this.#againLater(present)] })
     }
-    return { key: againKey(transaction), afterMs: PREPARED_AGAIN_MS, fire }
+    return { key: againKey(transaction), afterMs: this.#preparedAgainMs, fire }
+  }
+
+  get #preparedAgainMs(): number {
+    return this.#options.probes?.knob('transaction.prepared-again-ms') ?? PREPARED_AGAIN_MS
   }
 
   #waitOn(present: Transaction): void {
     const next = this.#begun.get(present.transactionalId)
     if (next === undefined || present.timeoutMs === NO_TIMEOUT_MS) return
-    const waitedMs = next.waitedMs + PREPARED_AGAIN_MS
+    const waitedMs = next.waitedMs + this.#preparedAgainMs
     this.#begun.set(present.transactionalId, { ...next, waitedMs })
     if (waitedMs > present.timeoutMs) this.#options.onNextOverdue(present)
   }
@@ -343,7 +349,8 @@ export class TransactionMachine implements Machine {
       // If a power failure takes the record, the decision is the last one again.
       return step({ records: [this.#record(present)], areRecordsRepeatable: isComplete(present) })
     }
-    return { key: againKey({ transactionalId }), afterMs: STORED_AFTER_MS, fire }
+    const afterMs = this.#options.probes?.knob('transaction.stored-after-ms') ?? STORED_AFTER_MS
+    return { key: againKey({ transactionalId }), afterMs, fire }
   }
 
   #nextTimeouts(afterMs = this.#options.settings().timeoutCheckMs): TimerStart {

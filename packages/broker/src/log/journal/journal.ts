@@ -18,6 +18,7 @@
  * After a failed sync nobody knows what the file holds. The journal takes nothing more until the next start, and all logs settle. If
  * the disk is full, the logs sync their own files, and the next batches try the journal again.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
@@ -25,6 +26,7 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { isDiskFull } from '../log-errors.ts'
 import { GroupWriter } from './group-writer.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import {
   FILES_MAX,
   type GatheredBatches,
@@ -50,7 +52,7 @@ export interface JournalLimits extends ChoiceLimits {
   readonly fileMsMax?: number
 }
 
-export interface JournalOptions extends JournalFilesOptions, JournalLimits {
+export interface JournalOptions extends WithProbes, JournalFilesOptions, JournalLimits {
   readonly clock: Clock
   readonly timers: Timers
   /** Whether it takes batches. Otherwise it only restores what an earlier process has left. */
@@ -146,6 +148,7 @@ export class Journal {
    */
   append(range: JournaledRange, parts: readonly Buffer[], settle: Settle): Promise<boolean> | null {
     if (!this.#isOn || this.#group.bytes + range.bytes > GROUP_BYTES_MAX || this.#isFull) return null
+    if (this.#options.probes?.buggify('journal.append-refused')) return null
     if (this.#files.areOld(range.name)) {
       this.#group.addForget(range.name, Number.MAX_SAFE_INTEGER)
       this.#renewed.push(range.name)
@@ -178,6 +181,7 @@ export class Journal {
    */
   async forget(name: string, below = Number.MAX_SAFE_INTEGER): Promise<void> {
     if (!this.#files.has(name, below)) return
+    this.#options.probes?.reach('journal.forgetting')
     // Also where it takes no batches: a log that has failed may need the files for long.
     this.#group.addForget(name, below)
     if (!this.#gathered.has(name)) this.#gathered.set(name, null)
@@ -291,6 +295,7 @@ export class Journal {
       const { path, key } = await this.#files.begin()
       const begunMs = this.#options.clock.monotonicMs()
       this.#current = { groups: new GroupWriter(this.#options.disk.open(path), this.#fileBytesMax), key, begunMs }
+      this.#options.probes?.reach('journal.file-begun')
       return true
     } catch (error) {
       this.#failed(error)
@@ -317,6 +322,7 @@ export class Journal {
       return this.#refuse()
     }
     for (const [name, batches] of this.#gathered) this.#files.note(name, batches)
+    this.#options.probes?.reach('journal.group-written')
     const renewed = this.#renewed
     this.#clear()
     try {

@@ -6,6 +6,7 @@
  * It carries out one operation at a time: plan (pure) on the newest image, commit, wait until the image shows the change,
  * answer.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { aborted, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -15,6 +16,7 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import type { Acl, AclFilter } from '@ottla/protocol/acls.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerConfig } from '../../config.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import {
   type AlterConfig,
   type AlterQuotas,
@@ -77,7 +79,7 @@ import {
 } from './topic-plans.ts'
 import { electUncleanly } from './unclean-elections.ts'
 
-export interface ControllerOptions {
+export interface ControllerOptions extends WithProbes {
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly brokerId: number
@@ -331,7 +333,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   async #serve(epoch: number, ended: AbortSignal): Promise<void> {
-    const { watcher, logger } = this.#options
+    const { watcher, logger, probes } = this.#options
+    probes?.reach('controller.elected')
     // Before the first operation: a later one may write in several commits, which would look like garbage until the last.
     for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
     const term = new Reconciler({

@@ -6,7 +6,9 @@
  * After a conflict or an unknown outcome the image may be older than the store. `catchUp` must succeed before the next
  * change is planned.
  */
+
 import type { Timers } from '@ottla/base/time/timers.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { CONTROLLER_KEY } from '../image/documents.ts'
 import type { MetadataWatcher } from '../image/metadata-watcher.ts'
 import {
@@ -18,7 +20,7 @@ import {
 } from '../store/metadata-store.ts'
 import { PartitionChangeCounters } from './partition-change-counters.ts'
 
-export interface MetadataWriterOptions {
+export interface MetadataWriterOptions extends WithProbes {
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly timers: Timers
@@ -46,11 +48,14 @@ export class MetadataWriter {
 
   /** `epoch`: the controller's. When a committed change resolves, the image shows it. */
   async commit(set: ChangeSet, epoch: number): Promise<CommitOutcome> {
-    const { store, watcher, stopping } = this.#options
+    const { store, watcher, stopping, probes } = this.#options
     const ifRevision = [{ key: CONTROLLER_KEY, revision: epoch }, ...set.ifRevision]
     const before = watcher.image
-    const outcome = await store.commit({ ...set, ifRevision })
+    probes?.reach('controller.committing')
+    const answer = await store.commit({ ...set, ifRevision })
+    const outcome: CommitOutcome = probes?.buggify('controller.commit-outcome-unknown') ? { type: 'unknown' } : answer
     if (outcome.type === 'committed') {
+      probes?.reach('controller.committed')
       await watcher.reached(outcome.revision, { signal: stopping })
       this.changes.count(before, watcher.image)
       await this.#compactBehind(outcome.revision)

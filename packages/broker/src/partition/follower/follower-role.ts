@@ -6,6 +6,7 @@
  * which does not know about the calls of the one before. So a change that has begun ends first, and a change for a leader
  * that is no longer followed does nothing.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import {
@@ -19,10 +20,11 @@ import {
   nextBatchAt,
 } from '@ottla/protocol/records/batch.ts'
 import type { Log } from '../../log/log.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { History } from '../remote/remote-records.ts'
 import type { FetchPosition, FollowingLog, LeaderMarks } from './followed-partition.ts'
 
-export interface FollowerHost {
+export interface FollowerHost extends WithProbes {
   readonly topicName: string
   readonly index: number
   /** Epoch of the current leader. */
@@ -93,12 +95,13 @@ export class FollowerRole implements FollowingLog {
   }
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
-    const { log } = this.#host
+    const { log, probes } = this.#host
     // The records are fetched again, from the log's new end.
-    if (this.#host.work.underWay !== null) return
+    if (this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
     if (this.#isEmptyInside(records[0])) await this.#beginWith(records)
     else for (const buffer of records) this.#appendAll(buffer)
+    if (records.length > 0) probes?.reach('follower.appended')
     // Where the leader does not say it, everything committed may be compacted.
     const { compactedOffset = -1, highWatermark } = leader
     if (wasEmpty) this.#host.copies(compactedOffset >= 0 ? compactedOffset : highWatermark)
@@ -188,6 +191,7 @@ export class FollowerRole implements FollowingLog {
     const asked = this.#host.historyBelow(offset)
     const history = asked && (await asked)
     if (asked !== null && !this.#host.follows(this)) return
+    this.#host.probes?.reach('follower.restarting-log')
     await this.#host.log.changes.truncateFullyAndStartAt(history?.startOffset ?? offset, history)
     this.#host.truncated()
   }
@@ -202,6 +206,7 @@ export class FollowerRole implements FollowingLog {
     }
     // Retention has deleted everything that both logs share. Truncating to the log's start would leave a gap below it.
     if (target < log.logStartOffset) return this.#beginAt(target)
+    this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)
     this.#host.truncated()
   }

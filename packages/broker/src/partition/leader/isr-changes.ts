@@ -6,6 +6,7 @@
  * partition; the partition epoch makes that harmless. Only an answer that says that nothing was written ends it at once. For a
  * proposal that was sent more than once, the controller makes sure that no earlier copy is written later (isr-plans.ts).
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
@@ -13,6 +14,7 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
 import type { Uuid } from '../../metadata/image/metadata-image.ts'
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { IsrProposal } from './leader-term.ts'
 
 export interface ProposedIsr {
@@ -29,7 +31,7 @@ export interface ProposedIsr {
   readonly withdraw: () => void
 }
 
-export interface IsrChangesOptions {
+export interface IsrChangesOptions extends WithProbes {
   readonly brokerId: number
   readonly session: BrokerSession
   readonly controller: Pick<ControllerClient, 'alterPartitions'>
@@ -77,13 +79,14 @@ export class IsrChanges {
   }
 
   async #askFor(asked: readonly WaitingIsr[]): Promise<void> {
-    const { brokerId, session, controller, timers, logger } = this.#options
+    const { brokerId, session, controller, timers, logger, probes } = this.#options
     const partitions = asked.map(({ topicId, index, leaderEpoch, proposal, isRepeated }) => {
       return { topicId, index, leaderEpoch, partitionEpoch: proposal.partitionEpoch, isr: proposal.isr, isRepeated }
     })
-    const outcome = await controller
+    const response = await controller
       .alterPartitions({ brokerId, brokerEpoch: session.epoch, partitions })
       .catch((error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }))
+    const outcome = probes?.buggify('isr.response-lost') ? new ProtocolError('REQUEST_TIMED_OUT') : response
     const undecided = asked.filter((one, i) => {
       const answer = outcome instanceof ProtocolError ? outcome.error : outcome[i]
       // The replica was restarted or is fenced, so the set stayed as it was.

@@ -6,6 +6,7 @@
  * `append` is check-then-act without an `await`: leadership, sequence and offset are decided in one go, the bytes reach
  * the file at the end of the turn, and one sync then serves all batches that need one.
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
@@ -25,6 +26,7 @@ import type { Log } from '../../log/log.ts'
 import type { ProducerStates, SequenceCheck } from '../../log/producers/producer-state.ts'
 import type { PartitionImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { DisklessRecords } from '../diskless/diskless-records.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -43,7 +45,7 @@ import type {
 import { type TransactionGuard, TransactionGuards } from './transaction-guards.ts'
 
 /** What the leader of a partition needs from the cluster. */
-export interface LeaderCluster {
+export interface LeaderCluster extends WithProbes {
   readonly session: BrokerSession
   readonly brokers: KnownBrokers
   readonly propose: (proposed: ProposedIsr) => void
@@ -232,7 +234,9 @@ export class LeaderRole {
   #refusalOf({ acks }: AppendRequest): BatchRefusal | null {
     assert(!this.#isOver, 'Only the leader appends')
     if (this.#rules.isMirror) return refuse('POLICY_VIOLATION', IS_MIRROR)
-    return acks === -1 && this.isUnderMinIsr ? refuse('NOT_ENOUGH_REPLICAS') : null
+    if (acks !== -1) return null
+    const isUnderMinIsr = this.isUnderMinIsr || this.#cluster.probes?.buggify('leader.not-enough-replicas')
+    return isUnderMinIsr ? refuse('NOT_ENOUGH_REPLICAS') : null
   }
 
   /** Appends a batch, or the reference to it. */
@@ -372,6 +376,7 @@ export class LeaderRole {
     const baseOffset = unlessFailing(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: nowMs }))
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     this.#guards.ended(producerId, producerEpoch)
+    this.#cluster.probes?.reach('transaction.marker-appended')
     if (log.settings.writeCaching) this.#acknowledgements.syncMarkerSoon(log)
     // Followers sync what they get at once, and the high watermark waits for them.
     const maySyncLater = acks === -1 && marker.version >= 2 && this.#term.isAlone
@@ -485,6 +490,7 @@ export class LeaderRole {
     if (observed === 'moved') this.advance()
     const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#logStartOffset() }
     if (term.mayJoin(replicaId, own, this.#cluster.brokers)) {
+      this.#cluster.probes?.reach('isr.expansion-proposed')
       this.#propose(term.proposeWith(replicaId))
     }
     return true
@@ -517,10 +523,14 @@ export class LeaderRole {
   }
 
   /** Proposes the in-sync set without the followers that lag, where there are any. */
-  dropLateFollowers(lagMaxMs: number): void {
+  dropLateFollowers(configuredLagMs: number): void {
+    const { probes } = this.#cluster
+    const lagMaxMs = probes?.buggify('isr.no-lag-allowed') ? 0 : configuredLagMs
     const nowMs = this.#clock.monotonicMs()
     const proposal = this.#term.proposeWithoutLate({ leaderEndOffset: this.#log.logEndOffset, nowMs, lagMaxMs })
-    if (proposal) this.#propose(proposal)
+    if (!proposal) return
+    probes?.reach('isr.shrink-proposed')
+    this.#propose(proposal)
   }
 
   #propose(proposal: IsrProposal): void {

@@ -2,6 +2,7 @@
  * Everything that this broker's partitions need from other brokers: fetchers for the partitions that follow, changes of in-sync
  * sets for the partitions that lead, and checks for followers that lag or have died.
  */
+
 import type { Network } from '@ottla/base/network/network.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../../config.ts'
@@ -9,6 +10,7 @@ import type { ControllerClient } from '../../metadata/commands/controller-client
 import type { FailedLog } from '../../metadata/commands/partition-commands.ts'
 import { isEligible, type MetadataImage } from '../../metadata/image/metadata-image.ts'
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { IsrChanges } from '../leader/isr-changes.ts'
 import type { Partition, PartitionCluster } from '../partition.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -29,7 +31,7 @@ export interface ClusterPorts {
   readonly onHeard: (brokerId: number) => void
 }
 
-export interface ReplicationOptions extends Omit<ReplicaFetchersOptions, keyof ClusterPorts | 'quota'> {
+export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOptions, keyof ClusterPorts | 'quota'> {
   readonly cluster: ClusterPorts
   readonly image: () => MetadataImage
   readonly config: () => BrokerConfig
@@ -71,6 +73,7 @@ export class Replication implements AsyncDisposable {
     this.#deadFollowerWatch = new DeadFollowerWatch({ ...options, ...cluster, address })
     const isrChanges = new IsrChanges({ ...options, ...cluster })
     this.cluster = {
+      probes: options.probes,
       session: cluster.session,
       brokers: { eligibleEpoch: (id) => (isEligible(image(), id) ? image().brokers.get(id)!.epoch : null) },
       propose: (proposed) => isrChanges.propose(proposed),

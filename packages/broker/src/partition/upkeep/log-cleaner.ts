@@ -6,6 +6,7 @@
  * A log whose cleaning has failed is left alone until the next start, as in Kafka, unless the disk was only full. If a log
  * is deleted or truncated during its cleaning, the cleaning is given up.
  */
+
 import { Counter, Gauge } from '@ottla/base/counters.ts'
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -20,6 +21,7 @@ import type { CompactionLimits } from '../../log/compaction/compaction-job.ts'
 import type { LogDirectoryCheckpoints } from '../../log/files/checkpoint-file.ts'
 import type { Log } from '../../log/log.ts'
 import { LogOfflineError } from '../../log/log-errors.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
 
@@ -35,7 +37,7 @@ const KEPT_FOR_ABSENT_MS = 3 * 24 * 60 * 60 * 1000
 /** Errors that may pass by themselves. */
 const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
-export interface LogCleanerOptions {
+export interface LogCleanerOptions extends WithProbes {
   readonly partitions: {
     all(): Iterable<Partition>
     checkpointsOf(partition: Partition): LogDirectoryCheckpoints
@@ -178,18 +180,19 @@ export class LogCleaner implements AsyncDisposable {
 
   /** Returns whether the log was cleaned. */
   async #clean({ partition, log, cleanable }: Candidate): Promise<boolean> {
-    const { threads, config, mapBytesMax, clock } = this.#options
+    const { threads, config, mapBytesMax, clock, probes } = this.#options
     // Time has passed while the other logs were looked at.
     if (!isUsable(partition) || log !== partition.log || log.isCutSince(cleanable.sources)) return false
     const stop = new AbortController()
     this.#cleaning = { partition, stop }
+    probes?.reach('cleaner.compacting')
     const nowMs = clock.wallMs()
     try {
       const outcome = await compactLog(log, {
         threads,
         limits: limitsOf(partition, config(), mapBytesMax()),
         nowMs,
-        deletionsDueMs: deletionsDueMs(partition, nowMs),
+        deletionsDueMs: deletionsDueMs(partition, nowMs, this.#options),
         signal: stop.signal,
         isWanted: () => partition.rules.compacted,
         ...cleanable,
@@ -208,6 +211,7 @@ export class LogCleaner implements AsyncDisposable {
   async #ended(partition: Partition, outcome: CompactionOutcome): Promise<boolean> {
     if (outcome.kind !== 'compacted') return false
     const { stats, nextDirtyOffset } = outcome
+    this.#options.probes?.reach('cleaner.compacted')
     this.runs.add()
     this.bytesRead.add(stats.bytesRead)
     this.bytesWritten.add(stats.bytesWritten)
@@ -230,6 +234,7 @@ export class LogCleaner implements AsyncDisposable {
   async #noteRemoved(partition: Partition, endOffset: number): Promise<void> {
     const { removedDeletions } = this.#options.partitions.checkpointsOf(partition)
     partition.removedDeletions.removedBelow(endOffset)
+    this.#options.probes?.reach('cleaner.tombstones-removed')
     removedDeletions.set(partition.topicName, partition.index, partition.removedDeletions.endOffset)
     await removedDeletions.flush()
   }
@@ -292,10 +297,11 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
  * partition from the start (`Partition.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
  * begin anew again and again.
  */
-function deletionsDueMs(partition: Partition, nowMs: number): number {
+function deletionsDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
   if (partition.image.replicas.length === 1) return nowMs
-  if (partition.areAllInSync) return nowMs - IMAGE_AGE_MS_MAX
-  return partition.leaderRole?.isAnyCatchingUp ? Number.NEGATIVE_INFINITY : nowMs - KEPT_FOR_ABSENT_MS
+  if (partition.areAllInSync) return nowMs - (probes?.knob('cleaner.image-age-ms') ?? IMAGE_AGE_MS_MAX)
+  if (partition.leaderRole?.isAnyCatchingUp) return Number.NEGATIVE_INFINITY
+  return nowMs - (probes?.knob('cleaner.kept-for-absent-ms') ?? KEPT_FOR_ABSENT_MS)
 }
 
 function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: number): CompactionLimits {

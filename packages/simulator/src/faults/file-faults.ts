@@ -1,0 +1,104 @@
+/** Damage to single files of one broker: lasting read errors, flipped bits, and files that are gone. */
+import { JOURNAL_PREFIX } from '@ottla/broker/log/files/file-names.ts'
+import { copyOf } from '../disk-copy.ts'
+import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
+import { restartChanged } from './changed-restart.ts'
+import type { Fault, FaultHost } from './fault.ts'
+import type { ProcessFaults } from './process-faults.ts'
+
+const JOURNAL = new RegExp(`/${JOURNAL_PREFIX}`)
+const SEGMENT = /\.log$/
+/** What a broker can rebuild from its segments. */
+const DERIVED = /\.(index|timeindex|snapshot)$/
+const LOG_FILES = [SEGMENT, DERIVED, /\.txnindex$/, /leader-epoch-checkpoint$/]
+const UNREADABLE_MS_MAX = 4_000
+const LOOK_MS = 5
+
+export class FileFaults {
+  readonly #host: FaultHost
+  readonly #processes: ProcessFaults
+  readonly #losesDisks: boolean
+
+  constructor(host: FaultHost, { processes, losesDisks }: { processes: ProcessFaults; losesDisks: boolean }) {
+    this.#host = host
+    this.#processes = processes
+    this.#losesDisks = losesDisks
+  }
+
+  get all(): readonly Fault[] {
+    const { pick } = this.#host
+    const losses: readonly Fault[] = [
+      ['flipped-journal-bit', (id) => this.#flipBit(id, JOURNAL)],
+      ['flipped-log-bit', (id) => this.#flipBit(id, SEGMENT)],
+      ['lost-journal-file', (id) => this.#lose(id, JOURNAL)],
+      ['lost-log-file', (id) => this.#lose(id, SEGMENT)],
+    ]
+    return [
+      ['unreadable-journal', (id) => this.#failReads(id, JOURNAL)],
+      ['unreadable-log-file', (id) => this.#failReads(id, pick(LOG_FILES))],
+      ['lost-index', (id) => this.#restart(id, { isLoss: false, change: () => this.#remove(id, DERIVED) })],
+      ...(this.#losesDisks ? losses : []),
+    ]
+  }
+
+  /** The files keep their content. In two of three cases the broker has to recover while it cannot read them. */
+  #failReads(id: number, paths: RegExp): void {
+    const { cluster, events, random, log, later } = this.#host
+    const change = (): void => {
+      const endMs = later(cluster.failReads(id, paths), UNREADABLE_MS_MAX)
+      events.count('failed reads')
+      log(`broker ${id} cannot read files that match ${paths} until ${endMs}`)
+    }
+    if (random.below(3) === 0) change()
+    else this.#restart(id, { isLoss: false, change })
+  }
+
+  /**
+   * Recovery must cope with the bit. Brokers do not scrub the files that recovery skips, as Kafka's do not, so a bit that is still there
+   * when the broker serves is restored.
+   */
+  #flipBit(id: number, paths: RegExp): void {
+    const { cluster, events, random, log } = this.#host
+    const change = (): void => {
+      const file = this.#choose(id, paths)
+      if (file === null) return
+      // The end of a journal file consists of zeros that were written ahead.
+      const bit = random.below(8 * (file.content.findLastIndex((byte) => byte !== 0) + 1))
+      const restore = cluster.flipBit(id, file.path, bit)
+      events.count('flipped bit')
+      log(`bit ${bit} of ${file.path} on broker ${id} is flipped`)
+      const look = (): void => (cluster.serving(id) === null ? void cluster.time.after(LOOK_MS, look) : restore())
+      look()
+    }
+    this.#restart(id, { isLoss: true, change })
+  }
+
+  #lose(id: number, paths: RegExp): void {
+    this.#restart(id, { isLoss: true, change: () => this.#remove(id, paths) })
+  }
+
+  #remove(id: number, paths: RegExp): void {
+    const { cluster, events, log } = this.#host
+    const file = this.#choose(id, paths)
+    if (file === null) return
+    cluster.loseFiles(id, [file.path])
+    events.count('lost file')
+    log(`broker ${id} has lost ${file.path}`)
+  }
+
+  #restart(id: number, how: { isLoss: boolean; change: () => void }): void {
+    restartChanged(this.#host, { ...how, id, processes: this.#processes })
+  }
+
+  /** One of the files that match and have more than zeros; null if there is none. */
+  #choose(id: number, paths: RegExp): { readonly path: string; readonly content: Uint8Array } | null {
+    const disk = this.#host.cluster.disk(id)
+    const files = [DATA_DIRECTORY, SECOND_DIRECTORY]
+      .filter((directory) => disk.exists(directory))
+      .flatMap((directory) => [...copyOf(disk, directory)])
+      .flatMap(([path, content]) =>
+        paths.test(path) && content?.some((byte) => byte !== 0) ? [{ path, content }] : [],
+      )
+    return files.length === 0 ? null : this.#host.pick(files)
+  }
+}

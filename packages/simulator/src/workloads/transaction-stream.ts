@@ -1,0 +1,106 @@
+/**
+ * An application that runs one transaction after the other through the real producer, as a stream processor does. Now and then it continues
+ * under a new transactional id, so that no later transaction ends one that was left hanging.
+ */
+import type { Random } from '@ottla/base/random.ts'
+import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import type { CommittedLog } from '../checkers/committed-records.ts'
+import { checkTransactions } from '../checkers/transactions.ts'
+import type { Trial } from '../search/trial.ts'
+import { pause } from './late-copy.ts'
+import type { Reading } from './produce-and-read.ts'
+import { TransactionHistory } from './transaction-history.ts'
+import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
+import type { Place, Workload } from './workload.ts'
+
+export interface TransactionStreamOptions {
+  readonly trial: Trial
+  readonly time: FakeTime
+  readonly client: Client
+  /** Partitions of one topic, to which no other workload writes. */
+  readonly places: readonly Place[]
+  /** Of readers with `read_committed`. Null if the topic may lose records: then transactions only must not hang. */
+  readonly readings: readonly Reading[] | null
+  /** Called when all brokers have stopped. */
+  readonly committed: (place: Place) => CommittedLog
+}
+
+const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
+/** Between two records of a transaction. */
+const WORK_MS_MAX = [100, 20, 400] as const
+/** The transactions of one transactional id. */
+const TRANSACTIONS_MAX = [40, 4] as const
+const RECORDS_MAX = 3
+const ABORTED_ONE_IN = 8
+const FAILURE_PAUSE_MS = 50
+
+export class TransactionStream implements Workload {
+  readonly #options: TransactionStreamOptions
+  readonly #random: Random
+  readonly #history = new TransactionHistory()
+  readonly #calm = new AbortController()
+  readonly #running: Promise<void>
+  #isWriting = true
+
+  constructor(options: TransactionStreamOptions) {
+    this.#options = options
+    this.#random = options.trial.random(`stream to ${options.places[0]!.topic}`)
+    this.#running = this.#keepWriting()
+  }
+
+  calmDown(): void {
+    this.#calm.abort()
+  }
+
+  unrest(): string | null {
+    return this.#isWriting ? 'a transaction of the stream has no outcome' : null
+  }
+
+  check(): string[] {
+    const { places, committed, readings } = this.#options
+    const transactions = readings === null ? [] : this.#history.transactions
+    return checkTransactions(places.map(committed), transactions, readings ?? [])
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#calm.abort()
+    await this.#running
+  }
+
+  async #keepWriting(): Promise<void> {
+    const { trial, client, places } = this.#options
+    const { signal } = this.#calm
+    for (let number = 1; !signal.aborted; number++) {
+      const transactionalId = `${places[0]!.topic} ${number}`
+      await using producer = new Producer(client, { ...TIMEOUTS, transactionalId })
+      const count = 1 + this.#random.below(trial.pick('short-lived-ids', TRANSACTIONS_MAX))
+      for (let left = count; left > 0 && !signal.aborted; left--) await this.#transact(producer, transactionalId)
+    }
+    this.#isWriting = false
+  }
+
+  async #transact(producer: Producer, transactionalId: string): Promise<void> {
+    const { trial, time, places } = this.#options
+    const [random, { signal }] = [this.#random, this.#calm]
+    const recorded = this.#history.begin(transactionalId)
+    try {
+      await producer.transaction(async (transaction) => {
+        for (let left = 1 + random.below(RECORDS_MAX); left > 0; left--) {
+          const { topic, partition } = places[random.below(places.length)]!
+          const value = `${transactionalId} ${recorded.number}.${left}`
+          recorded.records.push({ topic, partition, value })
+          await transaction.send(topic, { partition, value })
+          if (left > 1) await pause(time, random.below(trial.pick('stream-pace', WORK_MS_MAX)), signal)
+        }
+        if (random.below(ABORTED_ONE_IN) === 0) throw new Error('The application aborts')
+        recorded.outcome = 'unknown'
+      })
+      recorded.outcome = 'committed'
+      trial.count('transaction committed')
+    } catch {
+      await pause(time, FAILURE_PAUSE_MS, signal)
+    }
+  }
+}
