@@ -47,13 +47,13 @@ const FOURTH_BROKER_ONE_IN = 4
 const FAR_ONE_IN = 4
 const LONE_ONE_IN = 4
 const SMALL_INDEXES_ONE_IN = 2
+const SMALL_FETCHES_ONE_IN = 3
 const FLUSH_ONE_IN = 6
 /** The first is longer than a run. */
 const DISKLESS_MERGES_MS = [600_000, 4_000, 1_500] as const
 /** Each run draws these. */
 const SETTINGS: { readonly [name: string]: readonly [number, ...number[]] } = {
   'replica.lag.time.max.ms': [4_000, 1_000, 2_000],
-  'replica.fetch.max.bytes': [1_048_576, 1_048_576, 300],
   'log.flush.offset.checkpoint.interval.ms': [5_000, 300, 1_000],
   'log.cleaner.backoff.ms': [1_000, 200],
 }
@@ -83,9 +83,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
       fileBytesMax: trial.pick('journal-file-bytes', [128 * 1024, 16 * 1024]),
       fileMsMax: trial.pick('journal-file-ms', [60_000, 500]),
     },
-    settings: Object.fromEntries(
-      Object.entries(SETTINGS).map(([name, values]) => [name, `${trial.pick(name, values)}`]),
-    ),
+    settings: settingsOf(trial, loads),
     topicConfigs: topicConfigsOf(trial),
   }
 }
@@ -99,6 +97,13 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   const kept = chosen.filter((name) => !LOADS[name].isFinale || name === finale)
   const all = new Set(kept.flatMap((name) => [...(LOADS[name].needs ?? []), name]))
   return new Set((Object.keys(LOADS) as LoadName[]).filter((name) => all.has(name)))
+}
+
+function settingsOf(trial: Trial, loads: Cast['loads']): Cast['settings'] {
+  const drawn = Object.entries(SETTINGS).map(([name, values]) => [name, String(trial.pick(name, values))])
+  // With one batch in each fetch, a follower that is far from its leader would never catch up with the busy topic.
+  const hasSmallFetches = !loads.has('busy') && trial.has('small-fetches', SMALL_FETCHES_ONE_IN)
+  return { ...Object.fromEntries(drawn), ...(hasSmallFetches && { 'replica.fetch.max.bytes': '300' }) }
 }
 
 function journalsOf(trial: Trial, { hasJournal }: Repertoire): Cast['hasJournal'] {

@@ -18,7 +18,7 @@ export interface AwayPartitionOptions {
   /** Has no faults. */
   readonly client: Client
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly brokers: readonly number[]
   /** Since when there is no fault and every broker serves; null if that is not so. */
   readonly calmSinceMs: () => number | null
@@ -81,7 +81,7 @@ export class AwayPartition implements Workload {
   }
 
   async #leaveOneOut(): Promise<void> {
-    const { client, brokers, leaderOf, stop, start, tell, time } = this.#options
+    const { client, brokers, leaderOf, stop, start, log, time } = this.#options
     const away = brokers[this.#random.below(brokers.length)]!
     // Each broker leads one of the others, and one of them coordinates the transaction, too.
     const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
@@ -105,7 +105,7 @@ export class AwayPartition implements Workload {
     const write = (place: Place, value: string) => () => requests.produce(place, { values: [value], baseSequence: 0 })
     await this.#done(() => requests.begin(false))
     for (const place of places) await this.#done(write(place, 'first'))
-    tell(`broker ${away} stops before a transaction is committed that has a partition there`)
+    log(`broker ${away} stops before a transaction is committed that has a partition there`)
     await stop(away)
     await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== away))
     // Where the coordinator has moved to a broker whose clock is ahead, the time of the transaction may be over.

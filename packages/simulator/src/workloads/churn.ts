@@ -19,7 +19,7 @@ export interface ChurnOptions {
   readonly seed: number | string
   readonly client: Client
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly place: Place
   readonly traffic: ProduceAndRead
   readonly highWatermark: (place: Place) => number
@@ -85,30 +85,30 @@ export class Churn implements Workload {
   }
 
   async #keepChanging(): Promise<void> {
-    const { time, tell } = this.#options
+    const { time, log } = this.#options
     const { signal } = this.#calm
     for (;;) {
       await time.sleep(1 + this.#random.below(PAUSE_MS_MAX), { signal }).catch(() => undefined)
       if (signal.aborted) break
       const change = this.#random.below(3) === 0 ? this.#configure() : this.#deleteRecords()
-      await change.catch((error: Error) => tell(`a request of the operator has an unknown outcome: ${error.message}`))
+      await change.catch((error: Error) => log(`a request of the operator has an unknown outcome: ${error.message}`))
     }
     this.#isChanging = false
   }
 
   async #deleteRecords(): Promise<void> {
-    const { client, events, tell, place, highWatermark } = this.#options
+    const { client, events, log, place, highWatermark } = this.#options
     const end = highWatermark(place)
     const beforeOffset = Number.isFinite(end) && this.#random.below(2) === 0 ? this.#random.below(end + 1) : 'end'
     const [done] = await deleteRecords(client, [{ ...place, beforeOffset }], { timeoutMs: TIMEOUT_MS })
     if (done?.error !== null) return
     events.count('records deleted')
     this.#deletedTo = Math.max(this.#deletedTo, done.logStartOffset)
-    tell(`records of ${nameOf(place)} below ${done.logStartOffset} are deleted`)
+    log(`records of ${nameOf(place)} below ${done.logStartOffset} are deleted`)
   }
 
   async #configure(): Promise<void> {
-    const { client, events, tell, place } = this.#options
+    const { client, events, log, place } = this.#options
     const value = RETENTION_BYTES[this.#random.below(RETENTION_BYTES.length)]!
     const change = {
       resource: { type: 'topic', name: place.topic },
@@ -117,6 +117,6 @@ export class Churn implements Workload {
     const [done] = await incrementalAlterConfigs(client, [change], { timeoutMs: TIMEOUT_MS })
     if (done?.error !== null) return
     events.count('config altered')
-    tell(`${place.topic} has retention.bytes=${value}`)
+    log(`${place.topic} has retention.bytes=${value}`)
   }
 }

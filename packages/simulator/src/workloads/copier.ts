@@ -20,7 +20,7 @@ export interface CopierOptions extends Pick<LateCopyOptions, 'network' | 'broker
   readonly calm: AbortSignal
   readonly clients: ClientHosts
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly protocol: 'classic' | 'consumer'
   readonly group: string
   readonly transactionalId: string
@@ -106,7 +106,7 @@ export class Copier {
         if (error === before || error instanceof ProducerFencedError || this.#stop.signal.aborted) throw error
         before = error
         if (error instanceof DeliveryTimeoutError) this.#options.events.count('commit without an answer')
-        this.#options.tell(`${this.#host} copies again what it has failed to: ${(error as Error).message}`)
+        this.#options.log(`${this.#host} copies again what it has failed to: ${(error as Error).message}`)
         await this.#options.time.sleep(RETRY_MS)
       }
     }
@@ -144,7 +144,7 @@ export class Copier {
   #failed(error: Error): void {
     if (this.#isEnded || this.#stop.signal.aborted) return
     this.#options.events.count(error instanceof ProducerFencedError ? 'copier fenced' : 'copier failed')
-    this.#options.tell(`${this.#host} copies no more: ${error.message}`)
+    this.#options.log(`${this.#host} copies no more: ${error.message}`)
     this.crash()
   }
 }

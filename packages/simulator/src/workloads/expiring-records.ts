@@ -13,7 +13,7 @@ export interface ExpiringRecordsOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly client: Client
   /** Nobody else writes to it. The leader gives the records their time, and keeps them for `RETENTION_MS`. */
   readonly place: Place
@@ -101,8 +101,8 @@ export class ExpiringRecords implements Workload {
   }
 
   async #expire(brokerId: number): Promise<void> {
-    const { time, events, tell, place, deletionMsMax, leaderId, lifeOf, logOn } = this.#options
-    tell(`the disk of broker ${brokerId} is full while records of ${nameOf(place)} expire`)
+    const { time, events, log, place, deletionMsMax, leaderId, lifeOf, logOn } = this.#options
+    log(`the disk of broker ${brokerId} is full while records of ${nameOf(place)} expire`)
     const [life, endMs] = [lifeOf(brokerId), time.monotonicMs() + RETENTION_MS + deletionMsMax]
     const what = `${nameOf(place)} on broker ${brokerId}, whose disk is full`
     let log = logOn(brokerId)

@@ -18,7 +18,7 @@ export interface MemberOptions {
   readonly history: GroupHistory
   readonly topics: readonly string[]
   readonly protocol: 'classic' | 'consumer'
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
 }
 
 const SESSION_TIMEOUT_MS = 6_000
@@ -140,7 +140,7 @@ export class GroupMember {
   #failed(error: Error): void {
     if (this.#isEnded || this.#stop.signal.aborted) return
     this.#options.events.count('member failed')
-    this.#options.tell(`${this.#host} reads no more for group ${this.#options.history.group}: ${error.message}`)
+    this.#options.log(`${this.#host} reads no more for group ${this.#options.history.group}: ${error.message}`)
     this.crash()
   }
 }

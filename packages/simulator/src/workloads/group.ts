@@ -27,7 +27,7 @@ export interface GroupOptions {
   readonly brokers: readonly number[]
   readonly events: Events
   readonly places: readonly Place[]
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   /** Asks for committed offsets in the end. */
   readonly client: Client
   /** Of a place, as its leader has it. */
@@ -90,14 +90,14 @@ export class Group implements Workload {
 
   /** One after another, with absences between them; the last one stays. */
   async #keepMembers(random: Random): Promise<void> {
-    const { time, clients, network, brokers, events, places, tell, protocol: ofGroup } = this.#options
+    const { time, clients, network, brokers, events, places, log, protocol: ofGroup } = this.#options
     const ways = ofGroup === 'both' ? { network, brokers } : null
     const history = this.#history
     const topics = [...new Set(places.map(({ topic }) => topic))]
     while (!this.#stop.signal.aborted) {
       await this.#unlessCalm(1 + random.below(ABSENCE_MS_MAX))
       const protocol = ofGroup === 'both' ? (random.below(2) === 0 ? 'classic' : 'consumer') : ofGroup
-      const member = new GroupMember({ time, random, clients, ways, events, history, topics, protocol, tell })
+      const member = new GroupMember({ time, random, clients, ways, events, history, topics, protocol, log })
       this.#members.add(member)
       await this.#unlessCalm(LIFE_MS_MIN + random.below(LIFE_MS_MAX))
       if (this.#calm.signal.aborted) await this.#whileItReads(member)

@@ -22,7 +22,7 @@ export interface HeartbeatsOptions {
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly nowMs: () => number
   readonly topics: readonly string[]
   /** How many partitions these topics have now. */
@@ -177,8 +177,8 @@ class Member {
   }
 
   #isOut(error: string): void {
-    const { nowMs, ownership, host, tell } = this.#options
-    tell(`${host} is thrown out of group ${groupOf(this.#options)}: ${error}`)
+    const { nowMs, ownership, host, log } = this.#options
+    log(`${host} is thrown out of group ${groupOf(this.#options)}: ${error}`)
     ownership.thrownOut(host, { error, nowMs: nowMs(), coordinatorId: this.#coordinator.nodeId! })
     this.#owned.clear()
     this.#epoch = JOIN_EPOCH

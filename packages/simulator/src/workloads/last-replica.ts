@@ -17,7 +17,7 @@ export interface LastReplicaOptions {
   /** Has no faults. */
   readonly client: Client
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly brokers: readonly number[]
   /** Since when there is no fault and every broker serves; null if that is not so. */
   readonly calmSinceMs: () => number | null
@@ -96,7 +96,7 @@ export class LastReplica implements Workload {
   }
 
   async #loseLast(): Promise<void> {
-    const { client, brokers, losesDisks, leaderOf, inSync, stop, start, time, tell } = this.#options
+    const { client, brokers, losesDisks, leaderOf, inSync, stop, start, time, log } = this.#options
     const [least, most, last] = brokers.toSorted(() => this.#random.below(3) - 1) as [number, number, number]
     const isByCommand = this.#random.below(2) === 0
     const isDiskLost = losesDisks && this.#random.below(2) === 0
@@ -104,7 +104,7 @@ export class LastReplica implements Workload {
     const assignments = [brokers.toSorted(() => this.#random.below(3) - 1)]
     const [made] = await createTopics(client, [{ name: PLACE.topic, assignments, configs }], { timeoutMs: TIMEOUT_MS })
     if (made?.error != null) throw made.error
-    tell(`brokers ${least}, ${most} and ${last} stop one after another`)
+    log(`brokers ${least}, ${most} and ${last} stop one after another`)
     await using producer = new Producer(client, TIMEOUTS)
     const send = (value: string) => producer.send(PLACE.topic, { partition: 0, value })
     await send('of all')
@@ -121,7 +121,7 @@ export class LastReplica implements Workload {
     }
     if (isByCommand) await this.#until(async () => await this.#elect())
     await this.#until(() => leaderOf(PLACE) >= 0)
-    tell(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
+    log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
     // Only then all replicas have what the leader has.
     await this.#until(() => inSync(PLACE).length === brokers.length)

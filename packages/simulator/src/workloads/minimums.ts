@@ -14,7 +14,7 @@ export interface MinimumsOptions {
   readonly seed: number | string
   readonly client: Client
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly topic: string
   /** The smallest one that the faults of the run allow. */
   readonly least: number
@@ -58,12 +58,12 @@ export class Minimums implements Workload {
   }
 
   async #keepChanging(): Promise<void> {
-    const { brokers, least, events, tell, topic } = this.#options
+    const { brokers, least, events, log, topic } = this.#options
     while (await this.#pause(1 + this.#random.below(PAUSE_MS_MAX), this.#calm.signal)) {
       const value = String(least + this.#random.below(brokers.length - least + 1))
       if (!(await this.#change({ name: NAME, operation: 'set', value }))) continue
       events.count('minimum altered')
-      tell(`${topic} has ${NAME}=${value}`)
+      log(`${topic} has ${NAME}=${value}`)
     }
     // If a change comes later of which nothing was heard, all replicas are in sync by then.
     do this.#isRestored = await this.#change({ name: NAME, operation: 'delete', value: null })

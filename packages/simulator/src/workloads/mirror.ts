@@ -22,7 +22,7 @@ export interface MirrorOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   /** Of the cluster that has the mirror. Has no faults. */
   readonly client: Client
   readonly network: MemoryNetwork
@@ -111,7 +111,7 @@ export class Mirror implements Workload {
   }
 
   async #run(): Promise<void> {
-    const { events, tell } = this.#options
+    const { events, log } = this.#options
     await this.#set(
       { type: 'link', name: 'simulated' },
       { 'bootstrap.servers': `${SOURCE}:9092`, topics: TOPIC, 'interval.ms': '1000' },
@@ -122,7 +122,7 @@ export class Mirror implements Workload {
     this.#wanted = await Promise.all(PLACES.map(async (place) => await this.#bytesOf(place)))
     events.count('mirrored')
     if (this.#isPromoted) await this.#promote()
-    tell(`${TOPIC} is ${this.#isPromoted ? 'promoted' : 'complete'}`)
+    log(`${TOPIC} is ${this.#isPromoted ? 'promoted' : 'complete'}`)
     this.#left = ''
   }
 
@@ -149,8 +149,8 @@ export class Mirror implements Workload {
 
   /** Nobody reaches the source for a while. */
   async #cut(): Promise<void> {
-    const { network, tell } = this.#options
-    tell('the source of the mirror is cut off')
+    const { network, log } = this.#options
+    log('the source of the mirror is cut off')
     network.cut(SOURCE)
     await this.#pause(this.#random.below(CUT_MS_MAX))
     network.heal(SOURCE)

@@ -20,7 +20,7 @@ export interface QueueOptions {
   readonly client: Client
   readonly clients: ClientHosts
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   /** All of one topic. */
   readonly places: readonly Place[]
   readonly leadership: QueueMemberOptions['leadership']

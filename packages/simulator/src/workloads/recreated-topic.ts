@@ -19,7 +19,7 @@ export interface RecreatedTopicOptions {
   readonly client: Client
   readonly writer: Client
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly brokers: readonly number[]
 }
 
@@ -88,7 +88,7 @@ export class RecreatedTopic implements Workload {
 
   /** Until there is one, whoever made it. */
   async #create(): Promise<void> {
-    const { client, brokers, events, tell, time } = this.#options
+    const { client, brokers, events, log, time } = this.#options
     while (!this.#stop.signal.aborted) {
       const outcome = await outcomeOf(
         createTopics(client, [{ name: RECREATED, assignments: [brokers] }], { timeoutMs: TIMEOUT_MS }),
@@ -99,16 +99,16 @@ export class RecreatedTopic implements Workload {
     this.#made++
     this.#partitions = 1
     if (this.#made > 1) events.count('topic made anew')
-    tell(`${RECREATED} is made, number ${this.#made}`)
+    log(`${RECREATED} is made, number ${this.#made}`)
   }
 
   /** Answers whether it is known to be gone. */
   async #delete(): Promise<boolean> {
-    const { client, time, tell } = this.#options
+    const { client, time, log } = this.#options
     const askedMs = time.monotonicMs()
     for (const one of this.#written) one.deletedMs ??= one.ackedMs === null ? null : askedMs
     const outcome = await outcomeOf(deleteTopics(client, [RECREATED], { timeoutMs: TIMEOUT_MS }))
-    tell(`${RECREATED} is deleted: ${outcome}`)
+    log(`${RECREATED} is deleted: ${outcome}`)
     if (outcome === 'NONE' || outcome === 'UNKNOWN_TOPIC_OR_PARTITION') return true
     // It may be there or not: records of before may still be in it.
     for (const one of this.#written) if (one.deletedMs === askedMs) one.deletedMs = null
@@ -117,13 +117,13 @@ export class RecreatedTopic implements Workload {
 
   async #grow(): Promise<void> {
     if (this.#partitions >= PARTITIONS_MAX) return
-    const { client, events, tell } = this.#options
+    const { client, events, log } = this.#options
     const total = this.#partitions + 1
     const outcome = await outcomeOf(createPartitions(client, [{ name: RECREATED, total }], { timeoutMs: TIMEOUT_MS }))
     if (outcome !== 'NONE') return
     this.#partitions = total
     events.count('partitions added')
-    tell(`${RECREATED} has ${total} partitions`)
+    log(`${RECREATED} has ${total} partitions`)
   }
 
   async #keepWriting(): Promise<void> {

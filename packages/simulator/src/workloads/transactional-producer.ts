@@ -22,7 +22,7 @@ export interface ProducerLifeOptions extends Omit<TransactionRequestsOptions, 'c
   readonly events: Events
   readonly history: TransactionHistory
   readonly places: readonly Place[]
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly nowMs: () => number
 }
 
@@ -205,7 +205,7 @@ export class ProducerLife {
 
   /** Again and again, until there is an answer that says something. */
   async #ask(api: string, attempt: () => Promise<ErrorName>): Promise<Outcome> {
-    const { nowMs, signal, random, client, history, transactionalId, host, tell } = this.#options
+    const { nowMs, signal, random, client, history, transactionalId, host, log } = this.#options
     const endMs = nowMs() + ASK_MS_MAX
     while (!signal.aborted && nowMs() < endMs) {
       const { identity } = this.#requests
@@ -219,7 +219,7 @@ export class ProducerLife {
       }
       if (error === null) this.#isUncertain = true
       else if (!AGAIN.includes(error)) {
-        tell(`${api} of ${host} for ${transactionalId} in epoch ${identity.epoch} is answered ${error}`)
+        log(`${api} of ${host} for ${transactionalId} in epoch ${identity.epoch} is answered ${error}`)
         if (NEVER.includes(error)) history.anomalies.push(`refused: ${api} of ${host} was answered ${error}`)
         return error
       }

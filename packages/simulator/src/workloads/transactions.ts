@@ -28,7 +28,7 @@ export interface TransactionsOptions {
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
   readonly events: Events
-  readonly tell: (line: string) => void
+  readonly log: (line: string) => void
   readonly nowMs: () => number
   /** To which nobody else writes. */
   readonly places: readonly Place[]

@@ -24,9 +24,9 @@ import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { isDiskFull } from '../log-errors.ts'
 import { GroupWriter } from './group-writer.ts'
-import type { WithProbes } from '../../probes/probes.ts'
 import {
   FILES_MAX,
   type GatheredBatches,
