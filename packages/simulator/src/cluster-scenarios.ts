@@ -67,6 +67,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('retention', {
     summary: 'retention, DeleteRecords, compaction, and readers that stall',
+    faultsMs: 12_000,
     loads: ['compacted', 'newest-values', 'bounded', 'expiring-records', 'stopped-readers'],
     loadCounts: [1, 1, 2],
   }),

@@ -23,9 +23,9 @@ export interface CopyingGroupOptions
 }
 
 const SLOTS = 2
-const LIFE_MS_MIN = 2_000
-const LIFE_MS_MAX = 15_000
-const ABSENCE_MS_MAX = 3_000
+const LIFE_MS_MIN = 1_000
+const LIFE_MS_MAX = 6_000
+const ABSENCE_MS_MAX = 1_000
 /** What becomes of a program. One that goes on is fenced by the next one. */
 const ENDS = ['leaves', 'dies', 'dies', 'goes on'] as const
 const DELIVERY_TIMEOUTS_MS = [600, 1_500, 10_000] as const

@@ -31,7 +31,7 @@ export interface ExpiringRecordsOptions {
 
 export const RETENTION_MS = 2_000
 
-const PAUSE_MS_MAX = 5_000
+const PAUSE_MS_MAX = 1_500
 const RECORDS = 12
 const RECORD_BYTES = 400
 /** So that the records need several segments. */
@@ -105,12 +105,12 @@ export class ExpiringRecords implements Workload {
     log(`the disk of broker ${brokerId} is full while records of ${nameOf(place)} expire`)
     const [life, endMs] = [lifeOf(brokerId), time.monotonicMs() + RETENTION_MS + deletionMsMax]
     const what = `${nameOf(place)} on broker ${brokerId}, whose disk is full`
-    let log = logOn(brokerId)
+    let replica = logOn(brokerId)
     while (time.monotonicMs() < endMs) {
       await this.#pause(LOOK_MS)
-      log = logOn(brokerId)
-      if (this.#calm.signal.aborted || lifeOf(brokerId) !== life || log === null) return
-      if (log.isOffline) {
+      replica = logOn(brokerId)
+      if (this.#calm.signal.aborted || lifeOf(brokerId) !== life || replica === null) return
+      if (replica.isOffline) {
         this.#anomalies.push(`offline: ${what}: retention has taken a readable log offline`)
         return
       }
@@ -118,7 +118,7 @@ export class ExpiringRecords implements Workload {
       if (leaderId() !== brokerId) return
     }
     events.count('expired on a full disk')
-    if (log!.segments > 1) this.#anomalies.push(`not deleted: ${what}: ${log!.segments} segments have expired`)
+    if (replica!.segments > 1) this.#anomalies.push(`not deleted: ${what}: ${replica!.segments} segments have expired`)
   }
 
   async #pause(delayMs: number): Promise<void> {

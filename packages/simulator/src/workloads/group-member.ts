@@ -24,7 +24,7 @@ export interface MemberOptions {
 const SESSION_TIMEOUT_MS = 6_000
 const HEARTBEAT_INTERVAL_MS = 1_000
 const REBALANCE_TIMEOUT_MS = 5_000
-const COMMIT_PAUSE_MS_MAX = 1_500
+const COMMIT_PAUSE_MS_MAX = 500
 /** Of commits. */
 const COPIED_ONE_IN = 4
 

@@ -37,9 +37,9 @@ export interface GroupOptions {
 const SLOTS = 2
 /** With two members, the one that comes finds no other that has to give something up for a third. */
 const SLOTS_OF_BOTH = 3
-const ABSENCE_MS_MAX = 4_000
-const LIFE_MS_MAX = 20_000
-const LIFE_MS_MIN = 2_000
+const ABSENCE_MS_MAX = 1_500
+const LIFE_MS_MAX = 5_000
+const LIFE_MS_MIN = 500
 const ASK_PAUSE_MS = 300
 const ASK_TIMEOUT_MS = 5_000
 

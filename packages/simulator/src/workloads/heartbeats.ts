@@ -30,8 +30,8 @@ export interface HeartbeatsOptions {
 }
 
 const MEMBERS = 3
-const LIFE_MS_MAX = 12_000
-const ABSENCE_MS_MAX = 2_000
+const LIFE_MS_MAX = 6_000
+const ABSENCE_MS_MAX = 1_000
 const INTERVAL_MS_MAX = 700
 /** How long a member works on with what it is to give up. */
 const WORK_MS_MAX = 2_500

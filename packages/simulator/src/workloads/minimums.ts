@@ -22,7 +22,7 @@ export interface MinimumsOptions {
 }
 
 const NAME = 'min.insync.replicas'
-const PAUSE_MS_MAX = 5_000
+const PAUSE_MS_MAX = 1_500
 const TIMEOUT_MS = 4_000
 
 export class Minimums implements Workload {

@@ -40,7 +40,7 @@ export const DELETE_RETENTION_MS = 3_000
 
 const WRITE_PAUSE_MS_MAX = 300
 const ENTITIES_MAX = 4
-const TRANSACTION_PAUSE_MS_MAX = 4_000
+const TRANSACTION_PAUSE_MS_MAX = 2_000
 const TRANSACTION_MS_MAX = 1_500
 const ABORTED_ONE_IN = 2
 /** So that a reader comes back for more. */

@@ -29,7 +29,7 @@ export interface QueueOptions {
 
 const GROUP = 'queue'
 const CONSUMERS = 4
-const LIFE_MS_MAX = 15_000
+const LIFE_MS_MAX = 6_000
 const ABSENCE_MS_MAX = 2_000
 const RETRY_MS = 500
 const CLOCK_BEHIND_MS_MAX = 30_000

@@ -25,8 +25,8 @@ export interface RecreatedTopicOptions {
 
 export const RECREATED = 'recreated'
 
-const PAUSE_MS_MAX = 8_000
-const WRITE_PAUSE_MS_MAX = 2_000
+const PAUSE_MS_MAX = 2_000
+const WRITE_PAUSE_MS_MAX = 500
 const TIMEOUT_MS = 4_000
 const DELIVERY_TIMEOUT_MS = 10_000
 const RETRY_PAUSE_MS = 300

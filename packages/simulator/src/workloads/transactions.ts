@@ -43,7 +43,7 @@ const TRANSACTIONAL_IDS = ['first', 'second'] as const
 /** Clients of protocol 1 add partitions to a transaction themselves; with protocol 2 the leaders of the partitions do. */
 const PROTOCOLS = [1, 2] as const
 const PRODUCERS_EACH = 2
-const LIFE_MS_MAX = 15_000
+const LIFE_MS_MAX = 5_000
 /** Sometimes long enough for the coordinator to abort what was left open. */
 const ABSENCE_MS_MAX = 2 * TRANSACTION_TIMEOUT_MS
 const ASK_PAUSE_MS = 300
