@@ -476,6 +476,7 @@ describe('the console', available, () => {
       // A missing limit is a dash in the table. On a phone each limit stands with its name, and a missing one takes no place.
       const isPhone = viewport.width < 700
       assert.equal(await page.getByText('–', { exact: true }).first().isVisible(), !isPhone)
+      await page.context().close()
     }
   })
 
@@ -513,6 +514,7 @@ describe('the console', available, () => {
     const cells = await row.getByRole('cell').allTextContents()
     const shown = ['Locked', 'Waiting', 'Delayed', 'Given up'].map((title) => cells[titles.indexOf(title)])
     assert.deepEqual(shown, ['7', '0', '0', '2'])
+    await page.context().close()
   })
 
   test('a group that was deleted elsewhere is not shown as if it were there', async () => {
@@ -568,9 +570,8 @@ describe('the console', available, () => {
         assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, path)
       }
       // The last page has a failure whose code is one long word.
-      const box = await page.locator('.failure').boundingBox()
-      const button = await page.locator('.failure button').boundingBox()
-      assert.ok(button!.x + button!.width < box!.x + box!.width)
+      const rightOf = (selector: string) => `document.querySelector('${selector}')?.getBoundingClientRect().right`
+      await page.waitForFunction(`${rightOf('.failure button')} < ${rightOf('.failure')}`)
       await page.context().close()
     })
   }
@@ -580,6 +581,8 @@ describe('the console', available, () => {
   })
 
   async function open(page: Page, path: string): Promise<void> {
+    // The page listens for popstate from when it first asks for the cluster, whose version it then shows.
+    await page.locator('.version').waitFor({ state: 'attached' })
     // As "back" does it: the page stays loaded.
     await page.evaluate(
       `history.pushState(null, '', ${JSON.stringify(path)}); dispatchEvent(new PopStateEvent('popstate'))`,

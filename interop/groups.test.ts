@@ -22,8 +22,8 @@ import {
 import { GroupObserver } from './groups/group-view.ts'
 import { HeartbeatMember } from './groups/heartbeat-member.ts'
 import { GroupLife } from './groups/life.ts'
-import { Party } from './groups/party.ts'
-import { livePattern } from './groups/pattern-life.ts'
+import { Party, QUICK_TIMES } from './groups/party.ts'
+import { DELETION_EPOCHS_MAX, livePattern } from './groups/pattern-life.ts'
 import { addPartitions, deleteTopic } from './groups/topic-changes.ts'
 import { TopicFeed } from './groups/topic-feed.ts'
 import { TempDirectory } from './temp-directory.ts'
@@ -51,6 +51,8 @@ const CROWD_CASES = [
 
 const CROWD = 20
 const CROWD_PARTITIONS = 100
+/** The topic does not change, and eighty members that keep asking for its metadata would take most of a core. */
+const CROWD_TIMES = { ...QUICK_TIMES, metadataAgeMs: 60_000 }
 const RECORDS = 2
 
 const { skip } = await needs('kcat', 'python3-confluent-kafka')
@@ -74,8 +76,8 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     directory[Symbol.dispose]()
   })
 
-  function partyOf(client: GroupClient, assignor: string, group: string): Party {
-    return Party.of(client, { observer, bootstrap: broker.bootstrap, group, assignor })
+  function partyOf(client: GroupClient, assignor: string, group: string, times = QUICK_TIMES): Party {
+    return Party.of(client, { observer, bootstrap: broker.bootstrap, group, assignor, times })
   }
 
   describe('settle in the fewest rounds', { concurrency: true }, () => {
@@ -95,7 +97,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
       })
     }
 
-    test('KIP-848: the broker itself sees partitions and matching topics that come and go, in one epoch each', async () => {
+    test('KIP-848: the broker itself sees partitions and matching topics that come and go', async () => {
       const { connection } = observer
       const group = 'broker-side-pattern'
       const feeds = ['regex.1', 'regex.2'].map((topic) => new TopicFeed(topic))
@@ -106,11 +108,12 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
       }
       const client = { ...PLATFORMATIC_848, assignors: { none: 'consumer' as const } }
       const party = partyOf(client, 'none', group)
-      const settled = async (partitions: readonly string[], rounds?: number) =>
+      const settled = async (partitions: readonly string[], rounds?: number, roundsMax = rounds) =>
         await party.settled({
           partitions,
           clients: ['interop', 'interop'],
           ...(rounds === undefined ? {} : { rounds }),
+          ...(roundsMax === undefined ? {} : { roundsMax }),
         })
       await settled(feeds[0]!.partitions(2))
       await addPartitions(connection, { name: 'regex.1', count: 4 })
@@ -118,7 +121,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
       await createTopic(connection, { name: 'regex.2', partitions: 2 })
       await settled([...feeds[0]!.partitions(4), ...feeds[1]!.partitions(2)], 1)
       await deleteTopic(connection, 'regex.1')
-      await settled(feeds[1]!.partitions(2), 1)
+      await settled(feeds[1]!.partitions(2), 1, DELETION_EPOCHS_MAX)
     })
 
     test('members without a partition wait beside those that have one, whatever client they are', async () => {
@@ -162,7 +165,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     await using crowds = new AsyncDisposableStack()
     const members = Array.from({ length: CROWD }, (_, index) => `member-${index}`)
     const settling = CROWD_CASES.map(async ({ client, assignor }) => {
-      const party = crowds.use(partyOf(client, assignor, nameOf('crowd', client, assignor)))
+      const party = crowds.use(partyOf(client, assignor, nameOf('crowd', client, assignor), CROWD_TIMES))
       party.join(party.start(client.program(broker.bootstrap)), members, ['hundred'])
       const view = await party.settled({ partitions: feed.partitions(CROWD_PARTITIONS) })
       for (const { partitions } of view.members) assert.equal(partitions.length, CROWD_PARTITIONS / CROWD)

@@ -31,6 +31,13 @@ const ALL = [1, 2, 3]
 const SESSION_MS = 2_000
 /** Longer than a session and the time that brokers need to notice its end. */
 const SILENCE_MS = 3 * SESSION_MS
+/** For tests in which no session may expire: on a busy machine etcd needs seconds to restart. */
+const LONG_SESSION_MS = 15_000
+
+interface ClusterSetup {
+  readonly store: (id: number) => string
+  readonly sessionMs?: number
+}
 
 interface World {
   readonly t: TestContext
@@ -44,10 +51,10 @@ interface World {
  */
 async function underLoad(
   t: TestContext,
-  store: (id: number) => string,
+  { store, sessionMs = SESSION_MS }: ClusterSetup,
   run: (world: World) => Promise<void>,
 ): Promise<void> {
-  const settings = [`broker.session.timeout.ms=${SESSION_MS}`]
+  const settings = [`broker.session.timeout.ms=${sessionMs}`]
   await using cluster = await BrokerCluster.start({ store, brokers: 3, settings })
   try {
     await using client = await openClient({ bootstrap: cluster.bootstrap })
@@ -77,49 +84,37 @@ test(
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
-    await underLoad(
-      t,
-      () => place(etcd),
-      async ({ client, load }) => {
-        etcd.pause()
-        await systemTimers.sleep(SILENCE_MS)
-        etcd.resume()
-        await load.more(20)
-        await untilIsr(client, TOPIC, ALL)
-        const [created] = await createTopics(client, [{ name: 'later', assignments: [ALL] }])
-        assert.equal(created?.error, null)
-      },
-    )
+    await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
+      etcd.pause()
+      await systemTimers.sleep(SILENCE_MS)
+      etcd.resume()
+      await load.more(20)
+      await untilIsr(client, TOPIC, ALL)
+      const [created] = await createTopics(client, [{ name: 'later', assignments: [ALL] }])
+      assert.equal(created?.error, null)
+    })
   },
 )
 
 test('producers do not notice an etcd that was killed and is back within a session', options, async (t) => {
   await using etcd = await EtcdMember.start()
-  await underLoad(
-    t,
-    () => place(etcd),
-    async ({ client }) => {
-      const before = await stateOf(client, TOPIC)
-      await etcd.restart()
-      assert.deepEqual(await stateOf(client, TOPIC), before)
-    },
-  )
+  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
+    const before = await stateOf(client, TOPIC)
+    await etcd.restart()
+    assert.deepEqual(await stateOf(client, TOPIC), before)
+  })
 })
 
 test('each of three etcd members may be killed: leaders stay and acknowledge records', options, async (t) => {
   await using etcd = await startEtcd(3)
-  await underLoad(
-    t,
-    () => place(...etcd.members),
-    async ({ client, load }) => {
-      const before = await stateOf(client, TOPIC)
-      for (const member of etcd.members) {
-        await member.restart()
-        await load.more(20)
-      }
-      assert.deepEqual(await stateOf(client, TOPIC), before)
-    },
-  )
+  await underLoad(t, { store: () => place(...etcd.members), sessionMs: LONG_SESSION_MS }, async ({ client, load }) => {
+    const before = await stateOf(client, TOPIC)
+    for (const member of etcd.members) {
+      await member.restart()
+      await load.more(20)
+    }
+    assert.deepEqual(await stateOf(client, TOPIC), before)
+  })
 })
 
 test(
@@ -128,18 +123,14 @@ test(
   async (t) => {
     await using etcd = await EtcdMember.start()
     await using proxy = await TcpProxy.to(etcd.port)
-    await underLoad(
-      t,
-      (id) => place(id === ALL[0] ? proxy : etcd),
-      async ({ cluster, client, load }) => {
-        proxy.stall()
-        await usedByOthers(t, cluster, ALL[0]!)
-        await systemTimers.sleep(SESSION_MS)
-        proxy.heal()
-        await load.more(20)
-        assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, ALL[0])
-      },
-    )
+    await underLoad(t, { store: (id) => place(id === ALL[0] ? proxy : etcd) }, async ({ cluster, client, load }) => {
+      proxy.stall()
+      await usedByOthers(t, cluster, ALL[0]!)
+      await systemTimers.sleep(SESSION_MS)
+      proxy.heal()
+      await load.more(20)
+      assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, ALL[0])
+    })
   },
 )
 
@@ -148,63 +139,51 @@ test(
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
-    await underLoad(
-      t,
-      () => place(etcd),
-      async ({ cluster, client, load }) => {
-        const { leader } = await stateOf(client, TOPIC)
-        cluster.broker(leader).signal('SIGSTOP')
-        await usedByOthers(t, cluster, leader)
-        cluster.broker(leader).signal('SIGCONT')
-        await load.more(20)
-        assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, leader)
-      },
-    )
+    await underLoad(t, { store: () => place(etcd) }, async ({ cluster, client, load }) => {
+      const { leader } = await stateOf(client, TOPIC)
+      cluster.broker(leader).signal('SIGSTOP')
+      await usedByOthers(t, cluster, leader)
+      cluster.broker(leader).signal('SIGCONT')
+      await load.more(20)
+      assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, leader)
+    })
   },
 )
 
 test('a full etcd stops only changes of topics, and no records, until there is room again', options, async (t) => {
   await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${4 * 1024 * 1024}`] })
-  await underLoad(
-    t,
-    () => place(etcd),
-    async ({ client, load }) => {
-      await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })
-      const junk = put('junk', 'x'.repeat(500_000))
-      while ((await other.commit(junk)).type === 'committed');
-      await load.more(20)
-      const creating = (name: string) => createTopics(client, [{ name, assignments: [ALL] }])
-      const [refused] = await creating('refused')
-      assert.equal(refused?.error?.error, 'REQUEST_TIMED_OUT')
-      await makeRoom(etcd)
-      const [created] = await creating('later')
-      assert.equal(created?.error, null)
-    },
-  )
+  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client, load }) => {
+    await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })
+    const junk = put('junk', 'x'.repeat(500_000))
+    while ((await other.commit(junk)).type === 'committed');
+    await load.more(20)
+    const creating = (name: string) => createTopics(client, [{ name, assignments: [ALL] }])
+    const [refused] = await creating('refused')
+    assert.equal(refused?.error?.error, 'REQUEST_TIMED_OUT')
+    await makeRoom(etcd)
+    const [created] = await creating('later')
+    assert.equal(created?.error, null)
+  })
 })
 
 test('a broker that is further behind than etcd’s history reads all metadata again', options, async (t) => {
   await using etcd = await EtcdMember.start()
   await using proxy = await TcpProxy.to(etcd.port)
-  await underLoad(
-    t,
-    (id) => place(id === ALL[2] ? proxy : etcd),
-    async ({ cluster, client }) => {
-      proxy.cut()
-      const controller = await waitUntil('a controller that is not cut off', async () => {
-        const id = await controllerOf(etcd.address, '/three')
-        return id !== ALL[2] && id !== NO_CONTROLLER ? { found: id } : { missing: `it is ${id}` }
-      })
-      for (const name of ['one', 'two', 'three']) await createAt(client, controller, name)
-      await compactAll(etcd)
-      proxy.heal()
-      await using behind = await openClient({ bootstrap: cluster.broker(ALL[2]!).bootstrap })
-      await waitUntil('the last topic to be known there', async () => {
-        const [described] = await describeTopics(behind, ['three'])
-        return described?.error === null ? { found: described } : { missing: `${described?.error}` }
-      })
-    },
-  )
+  await underLoad(t, { store: (id) => place(id === ALL[2] ? proxy : etcd) }, async ({ cluster, client }) => {
+    proxy.cut()
+    const controller = await waitUntil('a controller that is not cut off', async () => {
+      const id = await controllerOf(etcd.address, '/three')
+      return id !== ALL[2] && id !== NO_CONTROLLER ? { found: id } : { missing: `it is ${id}` }
+    })
+    for (const name of ['one', 'two', 'three']) await createAt(client, controller, name)
+    await compactAll(etcd)
+    proxy.heal()
+    await using behind = await openClient({ bootstrap: cluster.broker(ALL[2]!).bootstrap })
+    await waitUntil('the last topic to be known there', async () => {
+      const [described] = await describeTopics(behind, ['three'])
+      return described?.error === null ? { found: described } : { missing: `${described?.error}` }
+    })
+  })
 })
 
 /** Sends the request to one broker, because another one may be cut off. */

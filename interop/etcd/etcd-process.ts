@@ -3,6 +3,7 @@
  * short, so that tests need not wait for them.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { deferred } from '@ottla/base/deferred.ts'
@@ -13,6 +14,9 @@ import { TempDirectory } from '../temp-directory.ts'
 const HEARTBEAT_MS = 20
 const ELECTION_MS = 200
 const ERRORS_CHARS_MAX = 100_000
+const PORT_MIN = 10_000
+/** On Linux. Other systems begin higher. */
+const EPHEMERAL_PORT_MIN = 32_768
 /** etcd's default ports, for a member that has its own host. */
 const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
 
@@ -212,24 +216,23 @@ async function isHealthy(address: string): Promise<boolean> {
   }
 }
 
-/** All ports are in use at the same time, so that no port comes twice. */
+/**
+ * Ports for a server that cannot listen on port 0. They lie below the range from which the system assigns ports, so no listener or
+ * connection of another test gets one of them before the server has started, or while it restarts.
+ */
 export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer())
-  const ports = await Promise.all(servers.map(portOf))
-  await Promise.all(
-    servers.map(async (server) => {
-      const closed = deferred<void>()
-      server.close(() => closed.resolve())
-      await closed.promise
-    }),
-  )
-  return ports
+  const ports = new Set<number>()
+  while (ports.size < count) {
+    const port = randomInt(PORT_MIN, EPHEMERAL_PORT_MIN)
+    if (await isFree(port)) ports.add(port)
+  }
+  return [...ports]
 }
 
-async function portOf(server: ReturnType<typeof createServer>): Promise<number> {
-  const listening = deferred<void>()
-  server.once('error', listening.reject)
-  server.listen(0, '127.0.0.1', () => listening.resolve())
-  await listening.promise
-  return (server.address() as { port: number }).port
+async function isFree(port: number): Promise<boolean> {
+  const { promise, resolve, reject } = deferred<boolean>()
+  const server = createServer()
+  server.once('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(false) : reject(error)))
+  server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+  return await promise
 }

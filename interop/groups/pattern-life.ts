@@ -17,6 +17,11 @@ const PARTITIONS = 2
  * members, and a cooperative group once more to hand over partitions. For KIP-848 the broker notices the topic.
  */
 const ROUNDS_MAX: Readonly<Record<Rebalance, number>> = { eager: 2, cooperative: 3, consumer: 1 }
+/**
+ * For KIP-848 a deleted topic changes the group's metadata at once. It leaves the resolved pattern when the broker resolves that again,
+ * which happens if any topic has been created, and at most every 10 s. That is a second epoch.
+ */
+export const DELETION_EPOCHS_MAX = 2
 
 class PatternLife implements AsyncDisposable {
   readonly #options: LifeOptions
@@ -75,7 +80,8 @@ class PatternLife implements AsyncDisposable {
     const startMs = systemClock.monotonicMs()
     await make()
     const partitions = left.flatMap((feed) => feed.partitions(PARTITIONS))
-    const roundsMax = ROUNDS_MAX[client.assignors[assignor]!]
+    const rebalance = client.assignors[assignor]!
+    const roundsMax = what === 'delete' && rebalance === 'consumer' ? DELETION_EPOCHS_MAX : ROUNDS_MAX[rebalance]
     await this.#party.settled({ partitions, rounds: 1, roundsMax, after: what })
     const tookMs = Math.round(systemClock.monotonicMs() - startMs)
     await this.#party.hasAll(left)

@@ -138,6 +138,10 @@ describe('S3ObjectStore', () => {
     const { server, store } = await world(t, { silenceMsMax: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
+  })
+
+  test('a store that refuses connections is unavailable', async (t) => {
+    const { server, store } = await world(t)
     await server[Symbol.asyncDispose]()
     await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
   })
