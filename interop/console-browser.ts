@@ -44,7 +44,8 @@ export class ConsoleBrowser implements AsyncDisposable {
     })
     stack.use(http)
     // Root cannot use Chromium's own sandbox. The pages are ours.
-    const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox'] })
+    // Without the second flag it emulates a GPU.
+    const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-gpu'] })
     stack.defer(() => browser.close())
     return new ConsoleBrowser({ client, port: http.port, browser, stack: stack.move() })
   }

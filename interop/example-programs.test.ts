@@ -92,9 +92,10 @@ async function isThrough(group: string, records: number): Promise<boolean> {
   return offsets.reduce((sum, { offset }) => sum + offset, 0) === records && offsets.every(({ lag }) => lag === 0)
 }
 
+// package.test.ts checks the declarations of the package themselves.
 test('the programs pass the strictest checks', async () => {
   const programs = readdirSync(`${REPOSITORY}examples/programs`)
-  const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck', 'false']
+  const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck']
   const args = ['--noEmit', '--target', 'esnext', '--module', 'nodenext', '--types', 'node', ...strict, ...programs]
   const { output } = await run(`${REPOSITORY}node_modules/.bin/tsc`, args, { cwd: user.path })
   assert.equal(output.toString(), '')

@@ -24,6 +24,8 @@ import { TempDirectory } from './temp-directory.ts'
 type Dependencies = Readonly<Record<string, string>>
 
 const TSC = `${REPOSITORY}node_modules/.bin/tsc`
+/** The declarations of the package are checked, but not those that come with the compiler. */
+const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
 const MEGABYTE = 1e6
 /** The size of the download. */
 const PACKED_BYTES_MAX = 3 * MEGABYTE
@@ -319,34 +321,19 @@ test('foreign clients use a broker that npx has started', needsKcat, async () =>
   assert.deepEqual(await once(npx, 'close'), [0, null])
 })
 
-test('a program in TypeScript passes the strictest checks and runs', async () => {
+test('a program in TypeScript passes the strictest checks and runs, and the transaction of the manual passes them', async () => {
+  const manual = readFileSync(`${REPOSITORY}docs/client.md`, 'utf8')
+  writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
   writeFileSync(user.of('program.ts'), PROGRAM)
   writeFileSync(user.of('common.cts'), LIBRARY)
-  const strict = [
-    '--strict',
-    '--declaration',
-    '--skipLibCheck',
-    'false',
-    '--target',
-    'esnext',
-    'program.ts',
-    'common.cts',
-  ]
+  const files = ['program.ts', 'common.cts', 'transaction.ts']
+  const strict = ['--strict', '--declaration', ...CHECK_LIBRARIES, '--target', 'esnext', ...files]
   for (const resolution of [['nodenext'], ['esnext', '--moduleResolution', 'bundler']]) {
     const types = await run(TSC, ['--noEmit', '--module', ...resolution, ...strict], { cwd: user.path })
     assert.equal(types.output.toString(), '')
   }
   const { output } = await succeed(process.execPath, ['program.ts'], { cwd: user.path })
   assert.equal(output.toString(), 'hello, Franz\n')
-})
-
-test('the transaction of the manual passes the strictest checks', async () => {
-  const manual = readFileSync(`${REPOSITORY}docs/client.md`, 'utf8')
-  const [, program] = /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)!
-  writeFileSync(user.of('transaction.ts'), program!)
-  const strict = ['--strict', '--skipLibCheck', 'false', '--target', 'esnext', '--module', 'nodenext']
-  const types = await run(TSC, ['--noEmit', ...strict, 'transaction.ts'], { cwd: user.path })
-  assert.equal(types.output.toString(), '')
 })
 
 test('the program of the README runs as it stands there', async () => {

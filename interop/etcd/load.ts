@@ -2,11 +2,19 @@
  * One producer that writes all the time, its acknowledged records, and its longest wait. Also reads the records back.
  */
 import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { waitUntil } from '../groups/wait-until.ts'
 
-/** Produces one record after the other with acks=all, until it is stopped. */
+/** After `more`, so many records follow without a pause. A fault that is injected then meets a record in flight. */
+const BURST_RECORDS = 30
+const PAUSE_MS = 40
+
+/**
+ * Produces one record after the other with acks=all, until it is stopped. It pauses between records while the caller waits for something
+ * else: at full speed three brokers would take more than a core.
+ */
 export class Load implements AsyncDisposable {
   readonly acknowledged: string[] = []
   /** The longest time between two acknowledgements since the last call. */
@@ -15,6 +23,8 @@ export class Load implements AsyncDisposable {
   readonly #producer: Producer
   readonly #running: Promise<void>
   #isOver = false
+  /** The number of acknowledged records from which on it pauses. */
+  #burstEnd = 0
 
   constructor(client: Client, topic: string) {
     this.#topic = topic
@@ -27,10 +37,12 @@ export class Load implements AsyncDisposable {
   /** Resolves when this many more records are acknowledged. */
   async more(count: number): Promise<void> {
     const wanted = this.acknowledged.length + count
+    this.#burstEnd = Number.POSITIVE_INFINITY
     await waitUntil(`${wanted} acknowledgements`, async () => {
       const have = this.acknowledged.length
       return have >= wanted ? { found: have } : { missing: `there are ${have}` }
     })
+    this.#burstEnd = this.acknowledged.length + BURST_RECORDS
   }
 
   takeLongestGapMs(): number {
@@ -56,6 +68,7 @@ export class Load implements AsyncDisposable {
       await this.#producer.send(this.#topic, { partition: 0, value: `${i}` })
       this.acknowledged.push(`${i}`)
       this.#longestGapMs = Math.max(this.#longestGapMs, systemClock.monotonicMs() - sentMs)
+      if (this.acknowledged.length >= this.#burstEnd) await systemTimers.sleep(PAUSE_MS)
     }
   }
 }

@@ -4,7 +4,7 @@ import type { GroupObserver } from './group-view.ts'
 import type { TopicFeed } from './topic-feed.ts'
 
 /** The pause between two records of a partition. The time that the broker needs comes on top. */
-const PAUSE_MS = 60
+const PAUSE_MS = 100
 
 export interface Loaded {
   readonly feed: TopicFeed

@@ -64,8 +64,8 @@ test(
       { name: TOPIC, assignments, configs: { 'min.insync.replicas': '2' } },
     ])
     assert.equal(created?.error, null)
-    await using load = new SpreadLoad(client, { topic: TOPIC, partitions: PARTITIONS, recordBytes: 1000 })
-    await load.more(50)
+    await using load = new SpreadLoad(client, { topic: TOPIC, partitions: PARTITIONS, recordBytes: 2000, pauseMs: 40 })
+    await load.more(25)
     await cluster.add(3)
     assert.match(await ottla('plan'), /moves, .* to copy/)
     assert.match(await interruptedBalance(client, bootstrap), /continue in the cluster, and their throttle stays/)

@@ -7,12 +7,21 @@ import { waitUntil } from '../groups/wait-until.ts'
 
 const PAUSE_MS = 5
 
+export interface SpreadLoadOptions {
+  readonly topic: string
+  readonly partitions: number
+  readonly recordBytes: number
+  /** Between two records of a partition. Default: 5. */
+  readonly pauseMs?: number
+}
+
 export class SpreadLoad implements AsyncDisposable {
   /** By partition, in order. */
   readonly acknowledged: string[][]
   readonly read: string[][]
   readonly #topic: string
   readonly #padding: string
+  readonly #pauseMs: number
   readonly #producer: Producer
   readonly #stop = new AbortController()
   readonly #producing: Promise<unknown>
@@ -20,12 +29,10 @@ export class SpreadLoad implements AsyncDisposable {
   /** Until this is true, records in flight may still be acknowledged, and must then be read. */
   #isProduced = false
 
-  constructor(
-    client: Client,
-    options: { readonly topic: string; readonly partitions: number; readonly recordBytes: number },
-  ) {
+  constructor(client: Client, options: SpreadLoadOptions) {
     this.#topic = options.topic
     this.#padding = '.'.repeat(options.recordBytes)
+    this.#pauseMs = options.pauseMs ?? PAUSE_MS
     this.acknowledged = Array.from({ length: options.partitions }, () => [])
     this.read = Array.from({ length: options.partitions }, () => [])
     this.#producer = new Producer(client, { acks: 'all' })
@@ -65,7 +72,7 @@ export class SpreadLoad implements AsyncDisposable {
     for (let i = 0; !this.#stop.signal.aborted; i++) {
       await this.#producer.send(this.#topic, { partition, value: `${i}${this.#padding}` })
       acknowledged.push(`${i}`)
-      await systemTimers.sleep(PAUSE_MS)
+      await systemTimers.sleep(this.#pauseMs)
     }
   }
 

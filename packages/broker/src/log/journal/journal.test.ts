@@ -234,7 +234,7 @@ test('a log that cannot settle does not let the age of files fill the journal', 
   stuck!.settle = () => assert.fail('The disk has failed')
   await stuck!.append(journal, 'needs the first file')
   for (let minute = 0; minute < 10; minute++) {
-    await world.time.until(world.time.sleep(60_000))
+    await world.time.run(60_000)
     journal.checkFiles()
     assert.equal(await other!.append(journal, `minute ${minute}`), true)
   }
