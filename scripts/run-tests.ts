@@ -38,8 +38,8 @@ const BUILT_PACKAGE = {
 
 const PREPARATIONS: Readonly<Record<TierName, readonly Job[]>> = {
   unit: [],
-  simulation: [],
   e2e: [BUILD],
+  simulation: [],
   compat: [BUILD, INSTALL],
 }
 

@@ -69,7 +69,7 @@ export class JobPool {
     const waiting = new Set(jobs)
     while (waiting.size > 0 && !this.#options.signal.aborted) {
       const next = waiting.values().find(({ after = [] }) => after.every((job) => this.#results.has(job)))
-      if (next !== undefined && this.#hasCapacityFor(next)) {
+      if (next !== undefined && this.#usedCores() < this.#options.cores) {
         waiting.delete(next)
         const ended = this.#runJob(next).then((result) => this.#finish(next, result))
         this.#running.set(next, ended)
@@ -78,9 +78,8 @@ export class JobPool {
     await Promise.all(this.#running.values())
   }
 
-  #hasCapacityFor(job: Job): boolean {
-    const used = this.#running.keys().reduce((sum, { cores }) => sum + cores, 0)
-    return used === 0 || used + job.cores <= this.#options.cores
+  #usedCores(): number {
+    return this.#running.keys().reduce((sum, { cores }) => sum + cores, 0)
   }
 
   #finish(job: Job, result: JobResult): void {

@@ -12,7 +12,7 @@ import { dirname, matchesGlob } from 'node:path'
 
 export const ROOT = dirname(import.meta.dirname)
 
-export type TierName = 'unit' | 'simulation' | 'e2e' | 'compat'
+export type TierName = 'unit' | 'e2e' | 'simulation' | 'compat'
 
 export interface Entry {
   /** The files of an entry with a name share one process. Without a name, each file has its own. */
@@ -48,6 +48,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'cli, console, nestjs', files: ['packages/{cli,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
+    // It searches the heap, which takes seconds in a process that has run other tests.
+    { files: ['packages/client/src/consumer/fetch-buffer'] },
     {
       name: 'tools',
       files: [
@@ -67,50 +69,94 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
     },
   ],
-  // Seeded faults in simulated time.
-  simulation: [
-    { files: within('packages/simulator/src', 'planted/planted') },
-    { name: 'simulator', files: ['packages/simulator/src/**/*'] },
-    { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },
-  ],
   // Real processes, sockets and time. Needs only Node, a shell and git.
   e2e: [
-    { files: ['interop/**/*', 'examples/*'], cores: 0.6 },
+    { files: ['interop/oracle/oracle'], cores: 0.4 },
+    { name: 'commands', files: ['interop/cli-*'], cores: 0.5 },
     {
+      name: 'clusters of processes',
       files: [
-        ...within(BROKER, 'main', 'process-cluster', 'process-console'),
-        ...within('packages/bench/src', 'start-budget'),
-        ...within('scripts', 'tidy', 'reference', 'console-schemas'),
+        ...within(BROKER, 'process-cluster', 'process-console'),
+        ...within('interop', 'several-brokers', 'growth/execution'),
       ],
       cores: 0.6,
     },
     {
+      name: 'examples',
+      files: ['examples/*', ...within('interop', 'example-programs', 'share-consumer')],
+      cores: 0.4,
+    },
+    {
+      name: 'broker processes',
+      files: within(
+        'interop',
+        'compaction',
+        'limits',
+        'tiered',
+        'full-disk',
+        'full-object-store',
+        'crash/lanes',
+        'start-modules',
+      ),
+      cores: 0.8,
+    },
+    {
       name: 'child processes',
       files: [
+        `${BROKER}/main`,
         ...within('packages/base/src', 'disk/node-disk', 'network/node-network', 'process/end-process'),
+        ...within('packages/bench/src', 'child', 'run', 'start-budget'),
         ...within('packages/cli/src', 'completion', 'run'),
-        ...within('packages/bench/src', 'child', 'run'),
         'packages/client/src/producer/missing-codec',
         'packages/ottla/src/code-cache',
         'packages/protocol/src/records/crc32c',
-        ...within('scripts', 'docs', 'run-tests'),
       ],
     },
+    {
+      name: 'scripts',
+      files: within('scripts', 'console-schemas', 'docs', 'interop', 'reference', 'run-tests', 'tidy'),
+    },
+    { files: ['interop/**/!(cli-*)'] },
+  ],
+  // Seeded faults in simulated time.
+  simulation: [
+    { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
+    { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
+    { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },
   ],
   // Needs other programs (interop/debian.ts), or the npm registry.
   compat: [
-    { files: within('interop', 'console', 'package', 'round-trip'), cores: 1 },
+    { files: ['interop/groups'], cores: 1.2 },
+    { files: ['interop/etcd/cluster-faults'], cores: 0.4 },
+    { name: 'etcd: store', files: within('interop/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
     {
-      files: [
-        ...within('interop', 'groups', 'etcd/cluster-faults', 'secured/secured', 'transactions/kills', 'growth/growth'),
-        ...within('interop/etcd', 'cluster', 'faults', 'broker', 'accounts', 'store', 'went-back'),
-        ...within('interop', 'secrets', 'logins/logins', 'transactions/transactions', 'crash', 'share-groups', 'sync'),
-        ...within('interop', 'container', 'oauth', 'sasl', 'tls', 'new-topics', 'nearest-replica', 'cli-top'),
-        ...within('interop', 'hosts/hosts', 'transactions/ottla-client', 'kubernetes', 'monitoring', 'key-stores'),
-        'packages/bench/src/generators',
-      ],
+      name: 'etcd: brokers',
+      files: within('interop', 'etcd/broker', 'etcd/cluster', 'growth/growth', 'secrets'),
       cores: 0.5,
     },
+    { files: within('interop', 'console', 'package') },
+    {
+      name: 'kills',
+      files: within('interop', 'crash', 'secured/secured', 'transactions/kills'),
+      cores: 0.8,
+    },
+    {
+      name: 'other clients',
+      files: [
+        ...within('interop', 'logins/logins', 'nearest-replica', 'new-topics', 'oauth', 'sasl', 'share-groups', 'tls'),
+        ...within('interop/transactions', 'ottla-client', 'transactions'),
+      ],
+      cores: 0.4,
+    },
+    {
+      name: 'other tools',
+      files: [
+        ...within('interop', 'cli-top', 'container', 'hosts/hosts', 'key-stores', 'kubernetes', 'monitoring', 'sync'),
+        'packages/bench/src/generators',
+      ],
+      cores: 0.6,
+    },
+    { files: ['interop/round-trip'] },
   ],
 }
 

@@ -1,7 +1,7 @@
 /**
  * Checks the rules of this project: allowed imports, code that is not deterministic, state in modules, `any`, names that the oldest
- * Node lacks, sizes, and whether the reference is current. Prints the sizes, then each finding as `file:line: rule: message`. Exit
- * code 1 if there is a finding. Each rule has a file `tidy-….ts`; the reference has reference.ts.
+ * Node lacks, sizes, and whether the reference is current. Prints each finding as `file:line: rule: message`, with exit code 1,
+ * or else the sizes. Each rule has a file `tidy-….ts`; the reference has reference.ts.
  */
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -22,8 +22,8 @@ export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
 
 function main(root: string): number {
   const units = readProject(root)
-  console.log(sizeReport(units).text)
   const findings = [...tidyFindings(units), ...referenceFindings(units, root)]
+  if (findings.length === 0) console.log(sizeReport(units).text)
   for (const { path, line, rule, message } of findings) console.error(`${path}:${line}: ${rule}: ${message}`)
   return findings.length === 0 ? 0 : 1
 }
