@@ -31,7 +31,7 @@ const ALL = [1, 2, 3]
 const SESSION_MS = 2_000
 /** Longer than a session and the time that brokers need to notice its end. */
 const SILENCE_MS = 3 * SESSION_MS
-/** For tests in which no session may expire: on a busy machine etcd needs seconds to restart. */
+/** Outlasts a restart of etcd, which takes seconds on a busy machine. */
 const LONG_SESSION_MS = 15_000
 
 interface ClusterSetup {
@@ -107,7 +107,7 @@ test('producers do not notice an etcd that was killed and is back within a sessi
 
 test('each of three etcd members may be killed: leaders stay and acknowledge records', options, async (t) => {
   await using etcd = await startEtcd(3)
-  await underLoad(t, { store: () => place(...etcd.members), sessionMs: LONG_SESSION_MS }, async ({ client, load }) => {
+  await underLoad(t, { store: () => place(...etcd.members) }, async ({ client, load }) => {
     const before = await stateOf(client, TOPIC)
     for (const member of etcd.members) {
       await member.restart()
@@ -152,7 +152,7 @@ test(
 
 test('a full etcd stops only changes of topics, and no records, until there is room again', options, async (t) => {
   await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${4 * 1024 * 1024}`] })
-  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client, load }) => {
+  await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
     await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })
     const junk = put('junk', 'x'.repeat(500_000))
     while ((await other.commit(junk)).type === 'committed');
