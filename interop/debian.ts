@@ -1,7 +1,7 @@
 /**
  * Owns the Debian packages that the tests and the benchmark need. As root it installs missing packages with apt-get, one process at a
  * time. Elsewhere the tests are skipped, with the name of the missing package. With CI=true a missing package is a failure, so that no
- * test is skipped unnoticed. Run as a program, it installs all that `npm test` needs.
+ * test is skipped unnoticed.
  */
 import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -77,6 +77,11 @@ export async function installMissing(names: readonly ToolName[]): Promise<ToolNa
   return await missingOf(missing)
 }
 
+/** If one package is not available, apt-get installs none. The tests then install theirs one by one, or report what they lack. */
+export async function installTestPackages(): Promise<void> {
+  await installMissing(TEST_TOOLS)
+}
+
 function packagesOf(names: readonly ToolName[]): string[] {
   return names.flatMap((name) => TOOLS[name].package.split(' '))
 }
@@ -112,9 +117,4 @@ async function ends(command: string, args: readonly string[]): Promise<boolean> 
   } catch {
     return false
   }
-}
-
-if (import.meta.main) {
-  // If one package is not available, apt-get installs none. The tests then install theirs one by one, or report what they lack.
-  await installMissing(TEST_TOOLS)
 }

@@ -28,7 +28,11 @@ const BUILD: Job = {
 }
 
 /** Each test would install what it needs, but one run of apt-get is faster, and disturbs no test that depends on time. */
-const INSTALL: Job = { name: 'Debian packages', command: [process.execPath, 'interop/debian.ts'], cores: 1 }
+const INSTALL: Job = {
+  name: 'Debian packages',
+  command: [process.execPath, '--eval', "require('./interop/debian.ts').installTestPackages()"],
+  cores: 1,
+}
 
 /** These tiers run the package, as users do. Its broker starts with a third of the CPU time that the source files need. */
 const BUILT_PACKAGE = {
@@ -63,15 +67,15 @@ function plan(args: readonly string[]): Tier[] {
   if (unknown !== undefined) {
     throw new Error(`Cannot run "${unknown}": it is no tier (${TIER_NAMES.join(', ')}), and no test file of a tier`)
   }
-  const planned = new Set<Job>()
-  return TIER_NAMES.flatMap((name) => {
+  const tiers = TIER_NAMES.map((name) => {
     const isWhole = wantedTiers.includes(name)
-    const tests = testJobsOf(name, isWhole ? all : wantedFiles)
-    if (tests.length === 0) return []
-    const first = name === 'unit' && isWhole ? CHECKS : PREPARATIONS[name].filter((job) => !planned.has(job))
-    for (const job of first) planned.add(job)
-    return [{ name, jobs: [...first, ...tests] }]
+    const checks = name === 'unit' && isWhole ? CHECKS : []
+    return { name, jobs: [...checks, ...testJobsOf(name, isWhole ? all : wantedFiles)] }
   })
+  // The build and the installation run side by side, after the unit tests, which need neither.
+  const preparations = new Set(tiers.flatMap(({ jobs }) => jobs).flatMap(({ after = [] }) => after))
+  const [unit, ...later] = tiers
+  return [unit!, { name: 'setup', jobs: [...preparations] }, ...later].filter(({ jobs }) => jobs.length > 0)
 }
 
 function fromRoot(path: string): string {

@@ -8,6 +8,8 @@ export interface Tier {
   readonly jobs: readonly Job[]
 }
 
+const KINDS = ['passed', 'failed', 'skipped'] as const
+
 export class TestReport {
   readonly #tiers: readonly Tier[]
   readonly #print: (line: string) => void
@@ -30,12 +32,12 @@ export class TestReport {
     this.#results.set(job, result)
     const tier = this.#tiers.find(({ jobs }) => jobs.includes(job))!
     if (hasFailed(result) && result.output !== '') this.#print(`Output of ${job.name}:\n${indented(result.output)}`)
-    const tests = result.outcomes.length === 1 ? '1 test' : `${result.outcomes.length} tests`
-    const details = [...(result.outcomes.length === 0 ? [] : [tests]), ...timesOf([result])]
+    const counts = countsOf([result]).flatMap((count, index) => (count === 0 ? [] : [`${count} ${KINDS[index]}`]))
+    const details = [...counts, ...timesOf([result])]
     this.#print(`${hasFailed(result) ? '✖' : '✔'} ${tier.name}: ${job.name} (${details.join(', ')})`)
     const results = this.#resultsOf(tier)
     if (results.length < tier.jobs.length) return
-    this.#print(`The tier ${tier.name} has ${results.some(hasFailed) ? 'FAILED' : 'passed'} (${timesOf(results)[0]})\n`)
+    this.#print(`== ${tier.name} ${results.some(hasFailed) ? 'FAILED' : 'passed'} (${timesOf(results).join(', ')})\n`)
   }
 
   /** Ends with the line `N passed, N failed, N skipped`. */
@@ -45,7 +47,7 @@ export class TestReport {
     for (const one of outcomes) if (one.kind === 'skipped') this.#print(`skipped: ${titleOf(one)}: ${one.detail}`)
     for (const one of outcomes) if (one.kind === 'failed') this.#print(`✖ ${titleOf(one)}`)
     const rows = [
-      ['tier', 'passed', 'failed', 'skipped', 'seconds', 'CPU seconds'],
+      ['tier', ...KINDS, 'seconds', 'CPU seconds'],
       ...this.#tiers.map((tier) => rowOf(tier.name, this.#resultsOf(tier))),
       ...(this.#tiers.length > 1 ? [rowOf('all', all)] : []),
     ]
@@ -70,7 +72,7 @@ function indented(text: string): string {
 
 function countsOf(results: readonly JobResult[]): number[] {
   const outcomes = results.flatMap((result) => result.outcomes)
-  return ['passed', 'failed', 'skipped'].map((wanted) => outcomes.filter(({ kind }) => kind === wanted).length)
+  return KINDS.map((wanted) => outcomes.filter(({ kind }) => kind === wanted).length)
 }
 
 /** From the first start to the last end. */

@@ -48,8 +48,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'cli, console, nestjs', files: ['packages/{cli,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
-    // It searches the heap, which takes seconds in a process that has run other tests.
-    { files: ['packages/client/src/consumer/fetch-buffer'] },
+    // These inspect their process: the first counts its timers and sockets, the second searches its heap.
+    { files: [`${BROKER}/broker-lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
     {
       name: 'tools',
       files: [
