@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { checkAttempts } from './attempt-checks.ts'
 import { type Attempt, type Job, JobHistory, RECOVERY_MS } from './job-history.ts'
 import { checkLag } from './lag-checks.ts'
-import { checkLateJobs, LATE_MS } from './late-jobs.ts'
+import { checkLateJobs, LATE_MS, type Shortage } from './late-jobs.ts'
 import { checkOutcomes, type DeadLetter } from './outcome-checks.ts'
 
 const PLACE = { topic: 'jobs', partition: 0 }
@@ -85,12 +85,19 @@ test('no outage excuses a job that is neither accepted nor a dead letter', () =>
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
 })
 
-test('jobs are late if more of them wait beside a starved worker than others may prefetch', () => {
+test('jobs are late if more of them wait beside a free worker than workers may prefetch', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
-  const starvation = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS, prefetchedMax: 1 }
-  assert.deepEqual(kinds(checkLateJobs(jobs, [starvation])), ['late'])
-  assert.deepEqual(checkLateJobs(jobs, [{ ...starvation, prefetchedMax: 2 }]), [])
-  assert.deepEqual(checkLateJobs(jobs, [{ ...starvation, atMs: starvation.atMs - 1 }]), [])
+  const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS, prefetchedMax: 1, belowOffset: Infinity }
+  const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>
+    kinds(
+      checkLateJobs(historyOf(jobs[0]!, outageEndMs), { jobs, shortages: [{ ...shortage, ...fields }], lockMs: 3_000 }),
+    )
+  assert.deepEqual(check({}), ['late'])
+  assert.deepEqual(check({ belowOffset: 1 }), ['late'])
+  assert.deepEqual(check({ belowOffset: 0 }), [])
+  assert.deepEqual(check({ prefetchedMax: 2 }), [])
+  assert.deepEqual(check({ atMs: shortage.atMs - 1 }), [])
+  assert.deepEqual(check({}, 9_000), [])
 })
 
 test('the lag of a drained partition counts the jobs that are not due, and no others', () => {

@@ -20,8 +20,8 @@ export function queuePlan(trial: Trial, spansMax = Infinity) {
   const exceedsRecordsMax = !jobs.hasBatches || !isSlow || trial.has(EXPOSING.batchesAboveRecordsMax, 1)
   const workers = {
     count: trial.pick('workers:count', [1, 2, 2, 3, 4]),
-    concurrency: trial.pick('workers:concurrency', [1, 3, 20]),
-    recordsMax: exceedsRecordsMax ? trial.pick('workers:records-max', [100, 1, 3, 10]) : UNLIMITED_RECORDS,
+    concurrency: trial.pick('workers:concurrency', [1, 1, 3, 20]),
+    recordsMax: exceedsRecordsMax ? trial.pick('workers:records-max', [100, 1, 1, 3, 10]) : UNLIMITED_RECORDS,
     pauseMsMax: trial.pick('workers:pause', [4_000, 1_000]),
     areRolledOut: trial.has('workers:rollouts'),
     areScaled: trial.has('workers:scaling', 3),
@@ -54,7 +54,7 @@ function topicsOf(trial: Trial) {
     isCreated,
     isRecreated,
     hasNewTopic: isCreated || isRecreated,
-    gainsPartitions: trial.has('topics:partitions-added', 3),
+    gainsPartitions: trial.has('topics:partitions-added'),
     isTrimmed: trial.has('topics:records-deleted', 4),
     retentionMs: trial.has(EXPOSING.shortRetention, 3) ? 4_000 : -1,
   }

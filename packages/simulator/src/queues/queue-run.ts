@@ -155,7 +155,10 @@ class QueueRun {
       if (wrongLag !== null) anomalies.push(wrongLag)
       else anomalies.push(...checkOutcomes(history, { ...state, jobs: owed.filter(isAt(place)) }))
     }
-    anomalies.push(...checkAttempts(history), ...checkLateJobs(owed, this.#fleet.starvations))
+    anomalies.push(
+      ...checkAttempts(history),
+      ...checkLateJobs(history, { jobs: owed, shortages: this.#fleet.shortages, lockMs: plan.group.lockMs }),
+    )
     if (!trial.has(EXPOSING.libraryLag, 1)) return
     anomalies.push(...checkLibraryLag(lags, await cluster.time.until(listGroupOffsets(client, GROUP))))
   }

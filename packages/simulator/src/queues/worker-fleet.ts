@@ -1,6 +1,6 @@
-/** The orchestrator of the workers: it keeps their number, rolls them out, scales them and kills them. It also notes who is starved. */
+/** The orchestrator of the workers: it keeps their number, rolls them out, scales them and kills them. It also collects their shortages. */
 import type { Random } from '@ottla/base/random.ts'
-import { LATE_MS, type Starvation } from './late-jobs.ts'
+import { LATE_MS, type Shortage } from './late-jobs.ts'
 import { EXTRA, pause, type QueueContext } from './queue-context.ts'
 import { initialTopics } from './queue-setup.ts'
 import type { StopBudget } from './stop-budget.ts'
@@ -9,7 +9,7 @@ import { Worker } from './worker.ts'
 const WORKERS_MAX = 4
 
 export class WorkerFleet {
-  readonly starvations: Starvation[] = []
+  readonly shortages: Shortage[] = []
   readonly #context: QueueContext
   readonly #stops: StopBudget
   readonly #random: Random
@@ -45,19 +45,15 @@ export class WorkerFleet {
 
   /** Call it several times a second. */
   observe(): void {
-    const { cluster, history, plan } = this.#context
+    const { cluster, plan } = this.#context
     const atMs = cluster.time.monotonicMs()
     const fromMs = atMs - LATE_MS
     const busy = this.#workers.filter(({ freeSinceMs, releasedMs }) => freeSinceMs > fromMs && releasedMs > fromMs)
     const prefetchedMax = busy.length * plan.workers.recordsMax * cluster.ids.length
-    // A record whose delivery or release was lost in an outage stays locked.
-    const isExcused =
-      history.isDisturbed(fromMs - plan.group.lockMs, atMs) ||
-      prefetchedMax + this.#workers.length * plan.workers.concurrency >= plan.group.locksMax
+    const isAtLockLimit = prefetchedMax + this.#workers.length * plan.workers.concurrency >= plan.group.locksMax
     for (const worker of this.#live) {
-      const places = worker.quietPlaces(fromMs)
-      if (isExcused || worker.freeSinceMs > fromMs) continue
-      this.starvations.push(...places.map((place) => ({ ...place, worker: worker.name, atMs, prefetchedMax })))
+      const seen = worker.takeShortages(fromMs).filter(({ belowOffset }) => belowOffset < Infinity || !isAtLockLimit)
+      this.shortages.push(...seen.map((one) => ({ ...one, worker: worker.name, atMs, prefetchedMax })))
     }
   }
 

@@ -6,12 +6,15 @@ import type { ShareRecord } from '@ottla/client/consumer/share/share-record.ts'
 import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
 import { nameOf, type Place } from '../workloads/workload.ts'
 import { type Attempt, type Job, jobName } from './job-history.ts'
+import type { Shortage } from './late-jobs.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 
 /** An orchestrator kills a worker that has not stopped after this time. */
 const GRACE_MS = 6_000
 /** How often a slow handler checks whether it has to return. */
 const WORK_STEP_MS = 400
+
+type PartitionShortage = Place & Pick<Shortage, 'belowOffset'>
 
 export class Worker {
   /** Its host. */
@@ -25,6 +28,8 @@ export class Worker {
   readonly #running = new Set<Attempt>()
   /** For each assigned partition, since when the worker has had it and got no job from it. */
   readonly #quietSinceMs = new Map<string, number>()
+  /** For each partition, the last offset that a waiting handler has got. */
+  readonly #received = new Map<string, PartitionShortage>()
   #client: Client | null = null
   #consumer: ShareConsumer | null = null
   #freeSinceMs = Infinity
@@ -54,8 +59,16 @@ export class Worker {
     return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
   }
 
-  /** The partitions from which the worker has got no job since `sinceMs`. Only calls of this method observe the assignment. */
-  quietPlaces(sinceMs: number): Place[] {
+  /** The offsets that waiting handlers have got since the last call, and the partitions that had nothing for them since `sinceMs`. */
+  takeShortages(sinceMs: number): PartitionShortage[] {
+    const received = [...this.#received.values()]
+    this.#received.clear()
+    const quiet = this.#quietPlaces(sinceMs).map((place) => ({ ...place, belowOffset: Infinity }))
+    return this.freeSinceMs <= sinceMs ? [...received, ...quiet] : received
+  }
+
+  /** Only calls of this method observe the assignment. */
+  #quietPlaces(sinceMs: number): Place[] {
     const assignment = this.#consumer?.assignment ?? []
     const names = new Set(assignment.map(nameOf))
     for (const name of this.#quietSinceMs.keys()) if (!names.has(name)) this.#quietSinceMs.delete(name)
@@ -137,10 +150,13 @@ export class Worker {
     return !plan.handlers.outliveLocks && !history.hasOpenOutage && history.isDisturbed(heldSinceMs, this.#nowMs)
   }
 
-  #begin(job: Job, { deliveryCount }: ShareRecord): Attempt {
+  #begin(job: Job, { topic, partition, offset, deliveryCount }: ShareRecord): Attempt {
     const { history, plan, trial } = this.#context
     const startMs = this.#nowMs
-    if (this.#freeSinceMs < startMs) this.#heldSinceMs = startMs
+    if (this.#freeSinceMs < startMs) {
+      this.#heldSinceMs = startMs
+      this.#received.set(nameOf(job), { topic, partition, belowOffset: offset })
+    }
     const attempt: Attempt = {
       worker: this.name,
       heldSinceMs: this.#heldSinceMs,
