@@ -2,7 +2,7 @@
 import type { Random } from '@ottla/base/random.ts'
 import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
 import { Producer, type ProducerRecord } from '@ottla/client/producer/producer.ts'
-import { isAt, type Place } from '../workloads/workload.ts'
+import { isAt, nameOf, type Place } from '../workloads/workload.ts'
 import type { Job } from './job-history.ts'
 import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-context.ts'
 import type { StopBudget } from './stop-budget.ts'
@@ -12,8 +12,8 @@ type Behavior = Pick<Job, 'failures' | 'isInvalid' | 'workMs'>
 const WEEK_MS = 7 * 24 * 3_600_000
 const NEAR_DELAY_MS_MAX = 8_000
 const SCHEDULE_MS_MAX = 15_000
-const BACKLOG_JOBS_MAX = 40
-const BACKLOG_ONE_IN = 20
+const BACKLOG_JOBS_MAX = 50
+const BACKLOG_ONE_IN = 15
 const TRANSACTION_JOBS_MAX = 3
 const TRANSACTION_TIMEOUT_MS = 4_000
 const INSTANT: Behavior = { failures: 0, isInvalid: false, workMs: 0 }
@@ -42,8 +42,9 @@ export class JobSource {
     do {
       const count = 1 + (isBacklog ? random.below(BACKLOG_JOBS_MAX) : 0)
       const topic = this.#context.cluster.image.topicsByName.has(EXTRA) && random.below(3) === 0 ? EXTRA : JOBS
-      if (isBacklog) this.#context.trial.log(`a backlog of ${count} jobs is sent to ${topic}`)
-      for (let i = 0; i < count; i++) this.#send(this.#drawJob(topic))
+      const place = this.#drawPlace(topic)
+      if (isBacklog) this.#context.trial.log(`a backlog of ${count} jobs is sent to ${nameOf(place)}`)
+      for (let i = 0; i < count; i++) this.#send(this.#drawJob(place))
       isBacklog = jobs.hasBacklogs && random.below(BACKLOG_ONE_IN) === 0
     } while (await pause(this.#context, random.below(jobs.pauseMsMax)))
     await Promise.all(this.#sends)
@@ -59,13 +60,12 @@ export class JobSource {
     })
   }
 
-  #drawJob(topic: string): Job {
+  #drawJob(place: Place): Job {
     const { cluster, history, plan } = this.#context
-    const place = this.#drawPlace(topic)
     const nowMs = cluster.time.monotonicMs()
     const delayed = history.jobs.filter((job) => job.dueMs > nowMs && isAt(place)(job))
     const isDelayed = delayed.length < plan.jobs.delayedMax && this.#random.below(4) === 0
-    const isFar = isDelayed && plan.jobs.hasFarDelays && topic === JOBS && this.#random.below(4) === 0
+    const isFar = isDelayed && plan.jobs.hasFarDelays && place.topic === JOBS && this.#random.below(4) === 0
     const delayMs = isFar ? WEEK_MS : isDelayed ? 1 + this.#random.below(NEAR_DELAY_MS_MAX) : 0
     return this.#add(place, { ...this.#drawBehavior(), delayMs })
   }
@@ -79,7 +79,7 @@ export class JobSource {
     const { handlers, group } = this.#context.plan
     const random = this.#random
     const oneIn = (count: number): boolean => random.below(count) === 0
-    let workMs = random.below(handlers.areSlow ? 400 : 4)
+    let workMs = random.below(handlers.areSlow ? 800 : 4)
     if (handlers.areLong && oneIn(10)) workMs = random.below(3 * group.lockMs)
     if (handlers.mayHang && oneIn(30)) workMs = Infinity
     let failures = handlers.mayFail && oneIn(3) ? 1 + random.below(group.deliveriesMax - 1) : 0

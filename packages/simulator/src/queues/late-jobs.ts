@@ -5,7 +5,7 @@
 import { isAt, nameOf, type Place } from '../workloads/workload.ts'
 import { type Job, type JobHistory, jobName, seconds } from './job-history.ts'
 
-export const LATE_MS = 3_000
+export const LATE_MS = 2_000
 
 /** The broker had no job for a free worker below some offset of a partition. */
 export interface Shortage extends Place {

@@ -19,13 +19,13 @@ export function queuePlan(trial: Trial, spansMax = Infinity) {
   const isSlow = handlers.areSlow || handlers.areLong || handlers.mayHang
   const exceedsRecordsMax = !jobs.hasBatches || !isSlow || trial.has(EXPOSING.batchesAboveRecordsMax, 1)
   const workers = {
-    count: trial.pick('workers:count', [1, 2, 2, 3, 4]),
+    count: trial.pick('workers:count', [1, 2, 3, 3, 4]),
     concurrency: trial.pick('workers:concurrency', [1, 1, 3, 20]),
     recordsMax: exceedsRecordsMax ? trial.pick('workers:records-max', [100, 1, 1, 3, 10]) : UNLIMITED_RECORDS,
     pauseMsMax: trial.pick('workers:pause', [4_000, 1_000]),
     areRolledOut: trial.has('workers:rollouts'),
-    areScaled: trial.has('workers:scaling', 3),
-    areKilled: trial.has('workers:kills', 3),
+    areScaled: trial.has('workers:scaling', 4),
+    areKilled: trial.has('workers:kills', 4),
     stopAtLastDelivery: trial.has(EXPOSING.stopsAtLastDelivery, 1),
   }
   return { jobs, handlers, topics, workers, group: groupOf(trial, topics.hasNewTopic) }
@@ -50,11 +50,11 @@ function topicsOf(trial: Trial) {
   const isCreated = trial.has('topics:created', 5)
   const isRecreated = trial.has('topics:recreated', 5)
   return {
-    partitions: trial.pick('topics:partitions', [1, 1, 2, 3, 6]),
+    partitions: trial.pick('topics:partitions', [1, 1, 1, 2, 3, 6]),
     isCreated,
     isRecreated,
     hasNewTopic: isCreated || isRecreated,
-    gainsPartitions: trial.has('topics:partitions-added'),
+    gainsPartitions: trial.has('topics:partitions-added', 3),
     isTrimmed: trial.has('topics:records-deleted', 4),
     retentionMs: trial.has(EXPOSING.shortRetention, 3) ? 4_000 : -1,
   }

@@ -8,7 +8,7 @@ import { configure, jobTopic } from './queue-setup.ts'
 
 const PAUSE_MS_MAX = 4_000
 const RETRY_MS = 300
-const PARTITIONS_MAX = 8
+const ADDED_PARTITIONS_MAX = 2
 
 export class TopicOperator {
   readonly #context: QueueContext
@@ -57,7 +57,8 @@ export class TopicOperator {
   async #addPartition(): Promise<void> {
     const { cluster, client, trial, plan, history } = this.#context
     const total = cluster.image.topicsByName.get(JOBS)!.partitions.length + 1
-    if (total > PARTITIONS_MAX || (history.hasOpenOutage && !plan.group.gainsPartitionsInOutage)) return
+    if (total > plan.topics.partitions + ADDED_PARTITIONS_MAX) return
+    if (history.hasOpenOutage && !plan.group.gainsPartitionsInOutage) return
     trial.log(`${JOBS} grows to ${total} partitions`)
     trial.count('job partition added')
     await createPartitions(client, [{ name: JOBS, total }])

@@ -3,6 +3,7 @@ import type { Random } from '@ottla/base/random.ts'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
 import { EXTRA, pause, type QueueContext } from './queue-context.ts'
 import { initialTopics } from './queue-setup.ts'
+import { jobPlaces } from './queue-state.ts'
 import type { StopBudget } from './stop-budget.ts'
 import { Worker } from './worker.ts'
 
@@ -49,7 +50,9 @@ export class WorkerFleet {
     const atMs = cluster.time.monotonicMs()
     const fromMs = atMs - LATE_MS
     const busy = this.#workers.filter(({ freeSinceMs, releasedMs }) => freeSinceMs > fromMs && releasedMs > fromMs)
-    const prefetchedMax = busy.length * plan.workers.recordsMax * cluster.ids.length
+    // A worker has one fetch in flight for each leader.
+    const leaders = Math.min(cluster.ids.length, jobPlaces(cluster).length)
+    const prefetchedMax = busy.length * plan.workers.recordsMax * leaders
     const isAtLockLimit = prefetchedMax + this.#workers.length * plan.workers.concurrency >= plan.group.locksMax
     for (const worker of this.#live) {
       const seen = worker.takeShortages(fromMs).filter(({ belowOffset }) => belowOffset < Infinity || !isAtLockLimit)
