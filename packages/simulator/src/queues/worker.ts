@@ -107,6 +107,7 @@ export class Worker {
     // Promise reactions of a killed process still run, and could open new connections.
     this.#stopping.abort()
     void this.#client?.[Symbol.asyncDispose]()
+    void this.#consumer?.leave()
     this.#exited.resolve()
   }
 
