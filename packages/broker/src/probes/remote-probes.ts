@@ -1,6 +1,37 @@
 /** The probes of tiered and diskless topics. See `ProbeTable` in probes.ts. */
 export const REMOTE_PROBES = {
-  states: [],
-  branches: [],
-  knobs: {},
+  states: [
+    'remote.upload-begun',
+    'remote.upload-finished',
+    'manifest.written',
+    'manifest.write-failed',
+    'manifest.takeover',
+    'manifest.truncated',
+    'remote.log-restored-from-bucket',
+    'remote.follower-starts-from-bucket',
+    'remote.fetch',
+    'remote.retention',
+    'remote.deletion-begun',
+    'remote.orphans-listed',
+    'remote.tiering-cleanup-begun',
+    'remote.topic-cleanup-begun',
+    'diskless.shared-object-stored',
+    'diskless.merge-begun',
+    'diskless.merged-copy-read',
+    'diskless.sweep-begun',
+    'diskless.sweep-listed',
+  ],
+  branches: [
+    'remote.upload-run-ends-early',
+    'remote.early-orphan-scan',
+    'remote.fetch-throttled',
+    'diskless.merge-cache-miss',
+  ],
+  knobs: {
+    'remote.object-request-timeout-ms': [3000, 3000, 8000],
+    'remote.orphan-scan-interval-ms': [2000, 6000],
+    /** Both the interval of the controller's scan, and the time for which it keeps the objects of an unknown topic. */
+    'remote.deleted-topic-delay-ms': [2000, 5000],
+    'remote.follower-manifest-age-ms': [0, 1000],
+  },
 } as const

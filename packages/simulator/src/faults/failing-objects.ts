@@ -1,11 +1,12 @@
 /**
- * An object store with the faults of real ones. It is slow, refuses requests, never answers, loses answers, and ends uploads in the middle.
- * A request may be carried out long after its sender has given up, and a copy of one that has succeeded may arrive late. What is stored is
- * as in the store behind it.
+ * An object store with the faults of real ones. It is slow, rejects requests, never responds, loses responses, and aborts uploads. A request
+ * may take effect long after its sender has timed out, and a duplicate of one that has succeeded may arrive late. It can also have the
+ * quirks of stores that are only partly compatible with S3. The objects are in the backing store.
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import {
   bytesSource,
+  LIST_LENGTH_MAX,
   type ObjectEntry,
   type ObjectPart,
   type ObjectRange,
@@ -18,10 +19,8 @@ import {
 import type { Random } from '@ottla/base/random.ts'
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
 
-/** How long a request takes, and its answer. */
+/** The latency of a request, and that of its response, while requests fail. */
 const DELAY_MS_MAX = 150
-/** How long after that a request, or a copy of it, may still have its effect. */
-const LATE_MS_MAX = 40_000
 
 export interface FailingObjectsOptions {
   readonly store: ObjectStore
@@ -31,6 +30,17 @@ export interface FailingObjectsOptions {
 
 /** What has happened to a request; `served` if nothing has. */
 export type ObjectFault = 'refused' | 'answer lost' | 'silent' | 'late' | 'copied' | 'half uploaded'
+
+export type ObjectOperation = 'get' | 'put' | 'list' | 'delete'
+
+/** Ceph rejects a matching ETag in quotes. A bucket policy can deny the probe that precedes all conditional writes. */
+export type ObjectQuirk = 'rejects matching If-Match' | 'denies conditional writes'
+
+interface Request {
+  readonly operation: ObjectOperation
+  readonly signal?: AbortSignal | undefined
+  readonly faults: readonly ObjectFault[]
+}
 
 const READ_FAULTS: readonly ObjectFault[] = ['refused', 'answer lost', 'silent']
 const CHANGE_FAULTS: readonly ObjectFault[] = [...READ_FAULTS, 'late', 'copied']
@@ -42,14 +52,32 @@ export class FailingObjects implements ObjectStore {
   isDown = false
   /** There is no room for new objects. */
   isFull = false
+  quirk: ObjectQuirk | null = null
+  /** The latency of each operation, in addition to that of failing requests. A request takes between half of it and all of it. */
+  readonly latencyMs: Record<ObjectOperation, number> = { get: 0, put: 0, list: 0, delete: 0 }
+  /** A store may return fewer keys than the limit of a page. */
+  pageLength = LIST_LENGTH_MAX
+  /** How long a request, or a duplicate of it, may still take effect. */
+  lateMsMax = 40_000
   /** The kinds of the faults so far. */
   readonly faults: ObjectFault[] = []
   /** When uploads began that have left parts. */
   #uploadsMs: number[] = []
+  #lateRequests = 0
   readonly #options: FailingObjectsOptions
 
   constructor(options: FailingObjectsOptions) {
     this.#options = options
+  }
+
+  /** The same objects, without faults and latency. */
+  get backing(): ObjectStore {
+    return this.#options.store
+  }
+
+  /** The number of requests that will still take effect although their senders have got a response. */
+  get lateRequests(): number {
+    return this.#lateRequests
   }
 
   /** The number of uploads that have left parts. */
@@ -61,49 +89,60 @@ export class FailingObjects implements ObjectStore {
     const content = await readWhole(source, signal)
     const run = async () => {
       if (this.isFull) throw new ObjectStoreError(`There is no room for "${key}"`, 'full')
+      this.#applyQuirk(key, condition)
       return await this.#options.store.put(key, bytesSource(content), condition)
     }
-    return await this.#serve(run, { signal, faults: [...CHANGE_FAULTS, 'half uploaded'] })
+    return await this.#serve(run, { operation: 'put', signal, faults: [...CHANGE_FAULTS, 'half uploaded'] })
+  }
+
+  #applyQuirk(key: string, { ifMatch, onlyIfAbsent = false }: PutOptions): void {
+    if (this.quirk === 'rejects matching If-Match' && ifMatch !== undefined) {
+      throw new ObjectStoreError(`Cannot store object "${key}": the ETag does not match`, 'precondition-failed')
+    }
+    if (this.quirk === 'denies conditional writes' && (onlyIfAbsent || ifMatch !== undefined)) {
+      throw new ObjectStoreError(`Cannot store object "${key}": access is denied`, 'denied')
+    }
   }
 
   delete(keys: readonly string[]): Promise<void> {
-    return this.#serve(() => this.#options.store.delete(keys), { faults: CHANGE_FAULTS })
+    return this.#serve(() => this.#options.store.delete(keys), { operation: 'delete', faults: CHANGE_FAULTS })
   }
 
   get(key: string, { signal, ...range }: ObjectRange): Promise<ObjectPart> {
-    return this.#serve(() => this.#options.store.get(key, range), { signal, faults: READ_FAULTS })
+    return this.#serve(() => this.#options.store.get(key, range), { operation: 'get', signal, faults: READ_FAULTS })
   }
 
   list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
-    return this.#serve(() => this.#options.store.list(prefix, options), { faults: READ_FAULTS })
+    const run = async () => (await this.#options.store.list(prefix, options)).slice(0, this.pageLength)
+    return this.#serve(run, { operation: 'list', faults: READ_FAULTS })
   }
 
   removeUploads({ beganBeforeMs }: { readonly beganBeforeMs: number }): Promise<void> {
     const run = async () => {
       this.#uploadsMs = this.#uploadsMs.filter((beganMs) => beganMs >= beganBeforeMs)
     }
-    return this.#serve(run, { faults: CHANGE_FAULTS })
+    return this.#serve(run, { operation: 'delete', faults: CHANGE_FAULTS })
   }
 
   /** The request goes on when its sender has given up. */
-  async #serve<T>(
-    run: () => Promise<T>,
-    { signal, faults }: { readonly signal?: AbortSignal | undefined; readonly faults: readonly ObjectFault[] },
-  ): Promise<T> {
+  async #serve<T>(run: () => Promise<T>, request: Request): Promise<T> {
+    const { signal } = request
     signal?.throwIfAborted()
     const givenUp = deferred<never>()
     const giveUp = () => givenUp.reject(signal?.reason)
     signal?.addEventListener('abort', giveUp, { once: true })
     try {
-      return await Promise.race([this.#carryOut(run, faults), givenUp.promise])
+      return await Promise.race([this.#carryOut(run, request), givenUp.promise])
     } finally {
       signal?.removeEventListener('abort', giveUp)
     }
   }
 
-  async #carryOut<T>(run: () => Promise<T>, faults: readonly ObjectFault[]): Promise<T> {
+  async #carryOut<T>(run: () => Promise<T>, { operation, faults }: Request): Promise<T> {
+    const { time, random } = this.#options
+    const latencyMs = this.latencyMs[operation]
+    if (latencyMs > 0) await time.sleep((latencyMs * (1 + random.float())) / 2)
     await this.#delay()
-    const { random } = this.#options
     const isServed = this.oneFailsIn === 0 || random.below(this.oneFailsIn) > 0
     if (isServed) return await this.#answer(run())
     const fault = faults[random.below(faults.length)]!
@@ -130,7 +169,11 @@ export class FailingObjects implements ObjectStore {
 
   #runLate(run: () => Promise<unknown>): void {
     const { time, random } = this.#options
-    time.after(random.below(LATE_MS_MAX), () => void run().catch(() => undefined))
+    this.#lateRequests++
+    time.after(random.below(this.lateMsMax), () => {
+      this.#lateRequests--
+      run().catch(() => undefined)
+    })
   }
 
   async #delay(): Promise<void> {

@@ -1,8 +1,10 @@
-/** Faults of the object store, for topics that have their records there: it is slow and fails now and then, or answers nobody. */
+/** Faults of the object store, for topics that have their records there: it fails requests, is unavailable, slow or full. */
+import type { ObjectOperation } from './failing-objects.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
 const ONE_FAILS_IN = [2, 5, 20] as const
 const DOWN_MS_MAX = 6_000
+const SLOW_MS = [300, 1_000, 2_500] as const
 
 export class ObjectFaults {
   readonly #host: FaultHost
@@ -16,6 +18,36 @@ export class ObjectFaults {
       ['failing-object-store', () => this.#fail()],
       ['object-store-outage', () => this.#down()],
     ]
+  }
+
+  /** For scenarios that are about the object store. */
+  get degradations(): readonly Fault[] {
+    return [
+      ['slow-get', () => this.#slow('get')],
+      ['slow-put', () => this.#slow('put')],
+      ['slow-list', () => this.#slow('list')],
+      ['slow-delete', () => this.#slow('delete')],
+      ['full-object-store', () => this.#fill()],
+    ]
+  }
+
+  #slow(operation: ObjectOperation): void {
+    const { cluster, log, later, pick } = this.#host
+    const addedMs = pick(SLOW_MS)
+    cluster.objects.latencyMs[operation] += addedMs
+    const endMs = later(() => {
+      cluster.objects.latencyMs[operation] -= addedMs
+    })
+    log(`a ${operation.toUpperCase()} of the object store takes up to ${addedMs} ms longer until ${endMs}`)
+  }
+
+  #fill(): void {
+    const { cluster, log, later } = this.#host
+    cluster.objects.isFull = true
+    const endMs = later(() => {
+      cluster.objects.isFull = false
+    })
+    log(`the object store is full until ${endMs}`)
   }
 
   #fail(): void {

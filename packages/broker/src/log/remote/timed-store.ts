@@ -13,6 +13,7 @@ import {
   type PutOptions,
 } from '@ottla/base/objects/object-store.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import { RepeatedRequests, type RepeatedRequestsOptions } from './repeated-requests.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000
@@ -26,18 +27,19 @@ interface Limits {
   /** The caller's, which ends the request sooner. */
   readonly signal?: AbortSignal | undefined
 }
-const LIMITS: Limits = { timeoutMs: REQUEST_TIMEOUT_MS }
 
 export class TimedStore implements AsyncDisposable {
   readonly #store: ObjectStore
   readonly #timers: Timers
   readonly #reads: RepeatedRequests
   readonly #lists: RepeatedRequests
+  readonly #limits: Limits
   readonly #ending = new AbortController()
 
-  constructor(store: ObjectStore, options: RepeatedRequestsOptions) {
+  constructor(store: ObjectStore, options: RepeatedRequestsOptions & WithProbes) {
     this.#store = store
     this.#timers = options.timers
+    this.#limits = { timeoutMs: options.probes?.knob('remote.object-request-timeout-ms') ?? REQUEST_TIMEOUT_MS }
     this.#reads = new RepeatedRequests(options)
     this.#lists = new RepeatedRequests(options)
   }
@@ -48,26 +50,28 @@ export class TimedStore implements AsyncDisposable {
   }
 
   put(key: string, source: ObjectSource, { signal, ...condition }: PutOptions = {}): Promise<string> {
-    const limits = { timeoutMs: REQUEST_TIMEOUT_MS + source.size / PUT_BYTES_PER_MS_MIN, signal }
+    const limits = { timeoutMs: this.#limits.timeoutMs + source.size / PUT_BYTES_PER_MS_MIN, signal }
     return this.#within(limits, (ended) => this.#store.put(key, source, { ...condition, signal: ended }))
   }
 
   get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
     const read = (signal: AbortSignal): Promise<ObjectPart> => this.#store.get(key, { ...range, signal })
     const bytes = Math.min(range.bytesMax, READ_BYTES_EXPECTED_MAX)
-    return this.#reads.run(bytes, (signal) => this.#within({ ...LIMITS, signal }, read))
+    return this.#reads.run(bytes, (signal) => this.#within({ ...this.#limits, signal }, read))
   }
 
   delete(keys: readonly string[]): Promise<void> {
-    return this.#within(LIMITS, () => this.#store.delete(keys))
+    return this.#within(this.#limits, () => this.#store.delete(keys))
   }
 
   list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
-    return this.#lists.run(0, (signal) => this.#within({ ...LIMITS, signal }, () => this.#store.list(prefix, options)))
+    return this.#lists.run(0, (signal) =>
+      this.#within({ ...this.#limits, signal }, () => this.#store.list(prefix, options)),
+    )
   }
 
   removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
-    return this.#within(LIMITS, () => this.#store.removeUploads(options))
+    return this.#within(this.#limits, () => this.#store.removeUploads(options))
   }
 
   async #within<T>({ timeoutMs, signal }: Limits, run: (signal: AbortSignal) => Promise<T>): Promise<T> {

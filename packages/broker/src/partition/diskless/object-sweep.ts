@@ -13,6 +13,7 @@ import type { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
 import { objectPrefix } from '../../log/diskless/reference.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 
 export interface Place {
   readonly topicId: Uuid
@@ -25,7 +26,7 @@ export type AskLeaders = (
   which: 'log end' | 'local start',
 ) => Promise<(place: Place) => number | null>
 
-export interface ObjectSweepOptions {
+export interface ObjectSweepOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>
   readonly deleted: Pick<DeletedObjects, 'add'>
   readonly brokerId: number
@@ -124,7 +125,8 @@ export class ObjectSweep {
   }
 
   async #delete({ settledNumber, removed }: Round): Promise<void> {
-    const { brokerId, image } = this.#options
+    const { brokerId, image, probes } = this.#options
+    probes?.reach('diskless.sweep-begun')
     const prefix = objectPrefix(image().clusterId, brokerId)
     const current = this.#options.writer()?.id
     const isDone = ({ writer, number }: Name): boolean => writer !== current || number < settledNumber
@@ -136,13 +138,14 @@ export class ObjectSweep {
   }
 
   async #deleteOf({ brokerId, prefix }: RemovedWriter, isDone: (name: Name) => boolean): Promise<void> {
-    const { store, deleted, image } = this.#options
+    const { store, deleted, image, probes } = this.#options
     const root = objectPrefix(image().clusterId, brokerId)
     for (let after = prefix; ; ) {
       const page = await store.list(prefix, { after })
       if (page.length === 0) return
       const done = page.map(({ key }) => ({ key, name: nameIn(key, root) })).filter(({ name }) => isDone(name))
       if (done.length > 0) {
+        probes?.reach('diskless.sweep-listed')
         // In the order of their numbers, so the last one counts.
         await deleted.add(brokerId, new Map(done.map(({ name: { writer, number } }) => [writer, number + 1])))
         await store.delete(done.map(({ key }) => key))

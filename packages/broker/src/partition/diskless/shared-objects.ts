@@ -76,6 +76,7 @@ export class SharedObjects implements AsyncDisposable {
       stored: (key, chunks) => {
         for (const [number, chunk] of chunks.entries()) this.#cache.keep(chunkId(key, number), chunk)
         stored(key, chunks)
+        this.#options.probes?.reach('diskless.shared-object-stored')
       },
     })
     return this.#writer
@@ -100,8 +101,9 @@ export class SharedObjects implements AsyncDisposable {
 
   /** Fills `into` with a part of a shared object. Rejects with ObjectStoreError. */
   async read(key: string, into: Uint8Array, position: number): Promise<void> {
-    if (await this.#readKept(key, into, position)) return
-    const { content } = await this.#options.store.get(key, { position, bytesMax: into.length })
+    const { store, probes } = this.#options
+    if (!probes?.buggify('diskless.merge-cache-miss') && (await this.#readKept(key, into, position))) return
+    const { content } = await store.get(key, { position, bytesMax: into.length })
     if (content.length !== into.length) throw new ObjectStoreError(`Object "${key}" is too short`, 'absent')
     into.set(content)
   }

@@ -10,8 +10,9 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 
-export interface DeletedTopicsOptions {
+export interface DeletedTopicsOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>
   readonly clock: Clock
   readonly logger: Logger
@@ -69,7 +70,8 @@ export class DeletedTopics {
     if (this.#seen.has(topicId)) return true
     const nowMs = this.#options.clock.monotonicMs()
     const sinceMs = this.#missing.get(topicId)
-    if (sinceMs !== undefined) return nowMs - sinceMs >= MISSING_MS_MAX
+    const missingMsMax = this.#options.probes?.knob('remote.deleted-topic-delay-ms') ?? MISSING_MS_MAX
+    if (sinceMs !== undefined) return nowMs - sinceMs >= missingMsMax
     this.#missing.set(topicId, nowMs)
     this.#options.logger.warn(
       'The object store has records of a topic that the cluster does not know: they will be deleted in three days. If the metadata were restored from a backup, restore a newer one before',
@@ -79,7 +81,8 @@ export class DeletedTopics {
   }
 
   async #deleteAll(topicId: Uuid, prefix: string): Promise<void> {
-    const { store, logger } = this.#options
+    const { store, logger, probes } = this.#options
+    probes?.reach('remote.topic-cleanup-begun')
     let count = 0
     for (;;) {
       const page = await store.list(prefix)

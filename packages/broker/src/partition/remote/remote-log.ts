@@ -187,6 +187,7 @@ export class RemoteLog implements RemoteRecords {
     }
     const view = this.#keep(stored, leaderEpoch)
     const { segments } = view
+    if (stored !== null) this.#probeTakeover(stored, view)
     // Also if the store takes no writes now: retention goes on from there.
     this.partition.remoteStartsAt(Math.min(segments[0]?.startOffset ?? Infinity, log.logStartOffset))
     const isOwn = stored?.manifest.leaderEpoch === leaderEpoch && segments === stored.manifest.segments
@@ -200,6 +201,10 @@ export class RemoteLog implements RemoteRecords {
     }
     this.#unwritten = null
     return this.#view!
+  }
+
+  #probeTakeover({ manifest }: StoredManifest, { segments }: View): void {
+    this.parts.probes?.reach(segments === manifest.segments ? 'manifest.takeover' : 'manifest.truncated')
   }
 
   /**
@@ -249,6 +254,7 @@ export class RemoteLog implements RemoteRecords {
     const { topicName: topic, index: partition } = this.partition
     const fields = { topic, partition, logEndOffset: last.endOffset }
     this.parts.logger.warn('The log of a partition is empty: it goes on behind the records in the object store', fields)
+    this.parts.probes?.reach('remote.log-restored-from-bucket')
     await this.partition.beginBehind(await this.#historyAt(segments, last))
   }
 
@@ -292,9 +298,11 @@ export class RemoteLog implements RemoteRecords {
         const written = await this.#manifests.write(manifest, condition)
         this.assertLeads(leaderEpoch)
         this.#view = { ...view, ...written.manifest, version: written.version }
+        this.parts.probes?.reach('manifest.written')
         return
       } catch (error) {
         if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
+        this.parts.probes?.reach('manifest.write-failed')
         const stored = await this.#get()
         if (stored !== null && stored.manifest.leaderEpoch > view.leaderEpoch) throw this.#replaced()
         this.assertLeads(view.leaderEpoch)
@@ -328,16 +336,20 @@ export class RemoteLog implements RemoteRecords {
   async readCopy(request: ReadRequest): Promise<ReadLease | null> {
     for (const ageMsMax of [Number.POSITIVE_INFINITY, 0]) {
       const copiedEnd = (await this.#told(() => this.segments({ ageMsMax }))).at(-1)?.endOffset ?? 0
-      if (request.offset < copiedEnd) return await this.read(request, copiedEnd)
+      if (request.offset >= copiedEnd) continue
+      this.parts.probes?.reach('diskless.merged-copy-read')
+      return await this.read(request, copiedEnd)
     }
     return null
   }
 
   /** `copiedEnd`: copies are read up to there, also where the log begins earlier. */
   async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
-    const { clock, fetchQuota } = this.parts
+    const { clock, fetchQuota, probes } = this.parts
     // A reader that gets nothing asks again.
-    if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0) return EMPTY_LEASE
+    if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
+      return EMPTY_LEASE
+    probes?.reach('remote.fetch')
     this.traffic.fetches.add()
     const reading = this.#told(() => this.#read(request, copiedEnd))
     reading.catch(() => this.traffic.failedFetches.add())
@@ -496,7 +508,8 @@ export class RemoteLog implements RemoteRecords {
 
   copiedEndOffset(): Promise<number> {
     return this.#told(async () => {
-      const segments = await this.segments({ ageMsMax: FOLLOWER_AGE_MS_MAX })
+      const ageMsMax = this.parts.probes?.knob('remote.follower-manifest-age-ms') ?? FOLLOWER_AGE_MS_MAX
+      const segments = await this.segments({ ageMsMax })
       return segments.at(-1)?.endOffset ?? this.partition.logStartOffset
     })
   }
@@ -506,6 +519,7 @@ export class RemoteLog implements RemoteRecords {
       const segments = await this.segments({ ageMsMax: 0 })
       const segment = segmentFrom(segments, offset - 1)
       if (segment === undefined || segment.startOffset >= offset) return null
+      this.parts.probes?.reach('remote.follower-starts-from-bucket')
       return this.#historyAt(segments, segment)
     })
   }

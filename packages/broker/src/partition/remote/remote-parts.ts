@@ -12,10 +12,11 @@ import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
 import { OpenedSegment } from '../../log/remote/segment-object.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import type { OpenSegments } from '../../log/segment/open-segments.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
 import type { TieredPartition } from './remote-records.ts'
 
-export interface RemoteParts {
+export interface RemoteParts extends WithProbes {
   readonly store: TimedStore
   readonly clusterId: () => string
   /** See manifest-objects.ts. */

@@ -141,7 +141,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   /** Finds what is due. */
   look(): void {
-    const { clock, partitions, isController } = this.#options
+    const { clock, partitions, isController, probes } = this.#options
     this.#configure()
     const nowMs = clock.monotonicMs()
     for (const partition of partitions()) {
@@ -155,7 +155,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     }
     this.#beginNext()
     this.#track(this.#shared.sweepIfDue())
-    if (isController() && !this.#isSweeping && nowMs - this.#sweptMs >= SWEEP_INTERVAL_MS) this.#track(this.#sweep())
+    const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
+    if (isController() && !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs) this.#track(this.#sweep())
   }
 
   #configure(): void {

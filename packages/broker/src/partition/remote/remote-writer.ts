@@ -104,7 +104,7 @@ export class RemoteWriter {
 
   /** See `run`. */
   async #copy(leaderEpoch: number): Promise<number | null> {
-    const { copyQuota, clock } = this.#remote.parts
+    const { copyQuota, clock, probes } = this.#remote.parts
     for (let count = 0; count < COPIES_PER_RUN_MAX; count++) {
       const next = this.#nextClosed()
       if (next === null || !this.#isDue(next)) return null
@@ -112,6 +112,7 @@ export class RemoteWriter {
       if (waitMs > 0) return waitMs
       if (!(await this.#copySegment(next, leaderEpoch))) return null
       this.#remote.assertLeads(leaderEpoch)
+      if (probes?.buggify('remote.upload-run-ends-early')) break
     }
     return 0
   }
@@ -165,6 +166,7 @@ export class RemoteWriter {
   async #merge(segment: Segment): Promise<MergedSegment | null> {
     const { partition, parts } = this.#remote
     if (!partition.rules.isDiskless) return null
+    parts.probes?.reach('diskless.merge-begun')
     return await mergeSegment(segment, {
       startOffset: this.#copiedEndOffset,
       bytesMax: partition.log.settings.segmentBytes,
@@ -236,7 +238,9 @@ export class RemoteWriter {
     const { partition, parts } = this.#remote
     const random = randomUuid(parts.random)
     const name = objectName({ firstOffset: baseOffset, leaderEpoch, random, kind: 'segment' })
+    parts.probes?.reach('remote.upload-begun')
     await parts.store.put(this.#remote.keyOf(name), copy.source)
+    parts.probes?.reach('remote.upload-finished')
     // DeleteRecords may have passed the segment: then the copy is not used.
     const startOffset = Math.max(baseOffset, Math.min(this.#copiedEndOffset, endOffset - 1))
     const { entries } = partition.log.leaderEpochs
@@ -273,6 +277,7 @@ export class RemoteWriter {
       const endOffset = verdict.deletions.at(-1)?.endOffset ?? 0
       if (endOffset <= logStartOffset) return
       if (verdict.rolls) log.roll()
+      parts.probes?.reach('remote.retention')
       return await parts.advanceLogStart(partition, endOffset)
     }
   }
@@ -342,6 +347,7 @@ export class RemoteWriter {
     const { parts, traffic } = this.#remote
     if (names.length === 0) return
     traffic.deletions.add(names.length)
+    parts.probes?.reach('remote.deletion-begun')
     try {
       await parts.store.delete(names.map((name) => this.#remote.keyOf(name)))
     } catch (error) {
@@ -353,9 +359,11 @@ export class RemoteWriter {
 
   /** Removes objects of earlier terms, and of copies that have failed. */
   async #removeLeftovers(leaderEpoch: number): Promise<void> {
-    const nowMs = this.#remote.parts.clock.monotonicMs()
-    const isClean = this.#cleaned.leaderEpoch === leaderEpoch && nowMs - this.#cleaned.atMs < LEFTOVERS_INTERVAL_MS
-    if (isClean) return
+    const { clock, probes } = this.#remote.parts
+    const nowMs = clock.monotonicMs()
+    const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? LEFTOVERS_INTERVAL_MS
+    const isClean = this.#cleaned.leaderEpoch === leaderEpoch && nowMs - this.#cleaned.atMs < intervalMs
+    if (isClean && !probes?.buggify('remote.early-orphan-scan')) return
     const leftOver = (page: readonly ObjectEntry[]): string[] => {
       // Only what this leader knows in its own epoch says what nobody needs.
       this.#remote.assertLeads(leaderEpoch)
@@ -373,6 +381,7 @@ export class RemoteWriter {
       const page = await this.#remote.parts.store.list(this.#remote.prefix, { after })
       if (page.length === 0) break
       if (leftOver(page).length > 0) {
+        probes?.reach('remote.orphans-listed')
         // No earlier write can name them after this one.
         if (!isFenced) await this.#remote.update((segments) => segments)
         isFenced = true
@@ -386,6 +395,7 @@ export class RemoteWriter {
   /** `remote.storage.enable=false` with `remote.log.delete.on.disable=true`: the log has all that is left. */
   async #deleteAll(leaderEpoch: number): Promise<void> {
     if (this.#emptiedIn === leaderEpoch) return
+    this.#remote.parts.probes?.reach('remote.tiering-cleanup-begun')
     await this.#remote.segments()
     if ((this.#remote.knownSegments ?? []).length > 0) await this.#remote.update(() => [])
     this.#cleaned = NEVER
