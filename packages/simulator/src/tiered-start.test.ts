@@ -7,6 +7,7 @@ import {
   deleteRecords,
   deleteTopics,
   electLeaders,
+  incrementalAlterConfigs,
 } from '@ottla/client/admin.ts'
 import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
@@ -123,4 +124,24 @@ test('a topic that is made again while a broker is down does not begin there whe
     await w.read(),
     Array.from({ length: 10 }, (_, index) => `${index + 10}`),
   )
+})
+
+test('a leader that has missed a deletion starts where the bucket does once its own older segments are gone', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2], configs: { 'local.retention.bytes': '100000' } })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(10)
+  await time.run(3000)
+  cluster.network.cut('broker-1', 'broker-2')
+  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 5 }], { timeoutMs: 2000 }).catch(() => []))
+  await time.untilTrue(() => w.held(1).logStartOffset === 5)
+  await time.run(1500)
+  assert.deepEqual(await w.objects(), [5, 6, 7, 8])
+  cluster.crashBroker(1, { power: false })
+  await time.untilTrue(() => w.state().leader === 2)
+  const changes = [{ name: 'local.retention.bytes', operation: 'set', value: '1' } as const]
+  await time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+  await time.run(5000)
+  assert.equal(w.held(2).log.logStartOffset, 9)
+  assert.equal(w.held(2).logStartOffset, 5)
 })

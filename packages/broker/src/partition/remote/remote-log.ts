@@ -188,8 +188,9 @@ export class RemoteLog implements RemoteRecords {
     const view = this.#keep(stored, leaderEpoch)
     const { segments } = view
     if (stored !== null) this.#probeTakeover(stored, view)
-    // Also if the store takes no writes now: retention goes on from there.
-    this.partition.remoteStartsAt(Math.min(segments[0]?.startOffset ?? Infinity, log.logStartOffset))
+    // Also if the store takes no writes now: retention goes on from there. An earlier leader may have deleted records that the local log
+    // still has: then the partition starts there only until local retention removes them.
+    this.partition.remoteStartsAt(segments[0]?.startOffset ?? log.logStartOffset)
     const isOwn = stored?.manifest.leaderEpoch === leaderEpoch && segments === stored.manifest.segments
     try {
       if (stored !== null && !isOwn) await this.update((all) => all)
