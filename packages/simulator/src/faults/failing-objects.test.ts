@@ -42,6 +42,26 @@ async function run(seed: number) {
 }
 
 describe('FailingObjects', () => {
+  test('latency delays only its own operation, and a page may be short', async () => {
+    const { time, objects } = world(0)
+    objects.latencyMs.list = 1000
+    objects.pageLength = 1
+    for (const key of ['a', 'b']) await objects.put(key, bytesSource(Buffer.from(key)))
+    assert.equal((await time.until(objects.list(''))).length, 1)
+    assert.ok(time.monotonicMs() >= 500)
+  })
+
+  test('a quirk fails conditional writes, and no others', async () => {
+    const { objects } = world(0)
+    const source = bytesSource(Buffer.from('a'))
+    objects.quirk = 'rejects matching If-Match'
+    const ifMatch = await objects.put('a', source, { onlyIfAbsent: true })
+    await assert.rejects(objects.put('a', source, { ifMatch }), (error) => hasFailed(error, 'precondition-failed'))
+    objects.quirk = 'denies conditional writes'
+    await assert.rejects(objects.put('b', source, { onlyIfAbsent: true }), (error) => hasFailed(error, 'denied'))
+    await objects.put('b', source)
+  })
+
   test('each fault has its own effect, and each comes', async () => {
     const seen = new Set<string>()
     for (let seed = 0; seed < 10; seed++) for (const outcome of (await run(seed)).outcomes) seen.add(outcome)

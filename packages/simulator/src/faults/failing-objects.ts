@@ -38,6 +38,7 @@ export type ObjectQuirk = 'rejects matching If-Match' | 'denies conditional writ
 
 interface Request {
   readonly operation: ObjectOperation
+  readonly transferMs?: number
   readonly signal?: AbortSignal | undefined
   readonly faults: readonly ObjectFault[]
 }
@@ -55,6 +56,8 @@ export class FailingObjects implements ObjectStore {
   quirk: ObjectQuirk | null = null
   /** The latency of each operation, in addition to that of failing requests. A request takes between half of it and all of it. */
   readonly latencyMs: Record<ObjectOperation, number> = { get: 0, put: 0, list: 0, delete: 0 }
+  /** The additional time for the upload of a segment. Simulated segments are small, but real ones take seconds. */
+  segmentUploadMs = 0
   /** A store may return fewer keys than the limit of a page. */
   pageLength = LIST_LENGTH_MAX
   /** How long a request, or a duplicate of it, may still take effect. */
@@ -92,7 +95,8 @@ export class FailingObjects implements ObjectStore {
       this.#applyQuirk(key, condition)
       return await this.#options.store.put(key, bytesSource(content), condition)
     }
-    return await this.#serve(run, { operation: 'put', signal, faults: [...CHANGE_FAULTS, 'half uploaded'] })
+    const transferMs = key.endsWith('.segment') ? this.segmentUploadMs : 0
+    return await this.#serve(run, { operation: 'put', transferMs, signal, faults: [...CHANGE_FAULTS, 'half uploaded'] })
   }
 
   #applyQuirk(key: string, { ifMatch, onlyIfAbsent = false }: PutOptions): void {
@@ -138,9 +142,9 @@ export class FailingObjects implements ObjectStore {
     }
   }
 
-  async #carryOut<T>(run: () => Promise<T>, { operation, faults }: Request): Promise<T> {
+  async #carryOut<T>(run: () => Promise<T>, { operation, transferMs = 0, faults }: Request): Promise<T> {
     const { time, random } = this.#options
-    const latencyMs = this.latencyMs[operation]
+    const latencyMs = this.latencyMs[operation] + transferMs
     if (latencyMs > 0) await time.sleep((latencyMs * (1 + random.float())) / 2)
     await this.#delay()
     const isServed = this.oneFailsIn === 0 || random.below(this.oneFailsIn) > 0

@@ -1,15 +1,14 @@
-/** Tiered and diskless topics under faults of brokers and of the object store. */
+/** Tiered and diskless topics under faults of brokers and of the object store, and under the actions of an operator. */
+import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { tieredRun } from '../tiered-run.ts'
+import { TIERED_KNOWN_FAULTS } from './known-faults.ts'
+import { runTieredTrial } from './tiered-trial.ts'
 
 export const TIERED_SCENARIO: Scenario = {
   name: 'tiered',
   summary: 'tiered and diskless topics, and their bucket',
-  faultsMs: 40_000,
-  expected: [],
-  knownFaults: [],
-  async run(trial) {
-    await tieredRun(trial.seed, trial)
-    return []
-  },
+  faultsMs: 15_000,
+  expected: [...REMOTE_PROBES.states, ...REMOTE_PROBES.branches, 'process replaced', 'object lost'],
+  knownFaults: TIERED_KNOWN_FAULTS,
+  run: runTieredTrial,
 }

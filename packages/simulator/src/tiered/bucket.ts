@@ -1,0 +1,74 @@
+/** The bucket as an operator sees it with the store's own tools: without the faults and the latency that brokers get. */
+import { bytesSource, type ObjectStore } from '@ottla/base/objects/object-store.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { objectPrefix } from '@ottla/broker/log/diskless/reference.ts'
+import { type Manifest, ManifestError } from '@ottla/broker/log/remote/manifest.ts'
+import { ManifestObjects } from '@ottla/broker/log/remote/manifest-objects.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+
+const OBJECT_BYTES_MAX = 2 ** 30
+
+/** The content of objects, by key. */
+export type BucketCopy = ReadonlyMap<string, Buffer>
+
+export class Bucket {
+  readonly #cluster: SimulatedCluster
+  readonly #store: ObjectStore
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster
+    this.#store = cluster.objects.backing
+  }
+
+  /** The prefix of the objects that diskless partitions share. */
+  get sharedPrefix(): string {
+    return objectPrefix(this.#cluster.image.clusterId)
+  }
+
+  /** The prefix of the objects of a topic's first partition. */
+  prefixOf(topicId: string): string {
+    return `${this.#cluster.image.clusterId}/${topicId}/0/`
+  }
+
+  async keys(prefix = ''): Promise<string[]> {
+    const keys: string[] = []
+    for (;;) {
+      const page = await this.#store.list(prefix, { after: keys.at(-1) ?? '' })
+      if (page.length === 0) return keys
+      keys.push(...page.map(({ key }) => key))
+    }
+  }
+
+  /** Null if the partition has none, or if a part of it is missing. */
+  async manifest(topicId: string): Promise<Manifest | null> {
+    const manifests = new ManifestObjects({
+      store: this.#store,
+      keyOf: (name) => this.prefixOf(topicId) + name,
+      random: seededRandom('manifest'),
+      timers: this.#cluster.time,
+      chapterSegments: () => Number.POSITIVE_INFINITY,
+    })
+    try {
+      return (await manifests.read([]))?.manifest ?? null
+    } catch (error) {
+      if (error instanceof ManifestError) return null
+      throw error
+    }
+  }
+
+  async copy(prefix = ''): Promise<BucketCopy> {
+    const keys = await this.keys(prefix)
+    const range = { position: 0, bytesMax: OBJECT_BYTES_MAX }
+    return new Map(
+      await Promise.all(keys.map(async (key) => [key, (await this.#store.get(key, range)).content] as const)),
+    )
+  }
+
+  async write(copy: BucketCopy): Promise<void> {
+    await Promise.all(Array.from(copy, ([key, content]) => this.#store.put(key, bytesSource(content))))
+  }
+
+  delete(keys: readonly string[]): Promise<void> {
+    return this.#store.delete(keys)
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Faults after which the parts of a cluster disagree about the past: a backup is restored against a newer bucket, the bucket or a manifest
+ * is rolled back, objects are lost, and a broker is replaced while its old process keeps running.
+ */
+import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
+import { copyOf, restore } from '../disk-copy.ts'
+import type { Fault, FaultHost } from '../faults/fault.ts'
+import { ProcessFaults } from '../faults/process-faults.ts'
+import { DATA_DIRECTORY } from '../machine.ts'
+import type { Trial } from '../search/trial.ts'
+import { Bucket } from './bucket.ts'
+import type { Operator } from './operator.ts'
+import type { TopicLoad } from './topic-load.ts'
+
+/** The age of a backup when it is restored. */
+const BACKUP_AGE_MS_MAX = 8000
+const RESTORE_MS = 100
+/** Each needs CPU time until the faults end. */
+const OLD_PROCESSES_MAX = 2
+
+export class Disasters {
+  readonly #host: FaultHost
+  readonly #trial: Trial
+  readonly #operator: Operator
+  readonly #bucket: Bucket
+  readonly #processes: ProcessFaults
+  #oldProcesses = 0
+  #hasBackup = false
+
+  constructor(host: FaultHost, { trial, operator }: { readonly trial: Trial; readonly operator: Operator }) {
+    this.#host = host
+    this.#trial = trial
+    this.#operator = operator
+    this.#bucket = new Bucket(host.cluster)
+    this.#processes = new ProcessFaults(host, { losesDisks: true })
+  }
+
+  get all(): readonly Fault[] {
+    const onTopic = (begin: (topic: TopicLoad) => Promise<void>) => (): void => {
+      const { topics } = this.#operator
+      if (topics.length > 0) void begin(this.#host.pick(topics))
+    }
+    return [
+      ['restored-backup', () => this.#backUp()],
+      ['replaced-process', (id) => this.#replaceProcess(id)],
+      ['bucket-rollback', () => void this.#rollBackBucket()],
+      ['manifest-rollback', onTopic((topic) => this.#rollBackManifest(topic))],
+      ['lost-manifest', onTopic((topic) => this.#loseManifest(topic))],
+      ['lost-object', onTopic((topic) => (topic.plan.isDiskless ? this.#loseShared() : this.#loseSegment(topic)))],
+    ]
+  }
+
+  /** Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket stays as it is. */
+  #backUp(): void {
+    const { cluster, random, log, after } = this.#host
+    const { topics, deletions } = this.#operator
+    if (
+      this.#hasBackup ||
+      topics.some(({ untiered }) => untiered !== null) ||
+      !cluster.ids.every((id) => cluster.disk(id).exists(DATA_DIRECTORY))
+    )
+      return
+    this.#hasBackup = true
+    const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
+    const restoreMetadata = cluster.snapshotMetadata()
+    const endOffsets = new Map(topics.map((topic) => [topic, topic.history.endOffset]))
+    log('a backup of all disks and of the metadata is taken')
+    after(random.below(BACKUP_AGE_MS_MAX), () => {
+      this.#hasBackup = false
+      if (this.#operator.deletions !== deletions) return
+      for (const [id, copy] of disks) {
+        if (cluster.isRunning(id)) cluster.crashBroker(id, { power: false })
+        cluster.replaceDisk(id)
+        restore(cluster.disk(id), copy)
+        cluster.disk(id).syncAll()
+        after(RESTORE_MS, () => this.#host.start(id))
+      }
+      restoreMetadata()
+      for (const [topic, endOffset] of endOffsets) void this.#keepAfterRestore(topic, endOffset)
+    })
+  }
+
+  /** What the backup or the bucket has must survive. */
+  async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
+    const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
+    topic.history.rollBack(Math.max(backupEndOffset, copiedEndOffset))
+    this.#report(
+      'backup restored',
+      `it has ${topic.name} up to ${backupEndOffset}, the bucket up to ${copiedEndOffset}`,
+    )
+  }
+
+  /** The machine is unreachable except from the bucket, and an empty one gets its `node.id` (docs/production.md). */
+  #replaceProcess(id: number): void {
+    const { cluster, start, later, atTheEnd } = this.#host
+    if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return
+    this.#oldProcesses++
+    atTheEnd(cluster.replaceMachine(id))
+    later(() => start(id), 1000)
+    this.#report('process replaced', `the old process of broker ${id} keeps running, and reaches only the bucket`)
+  }
+
+  /** As after a failover to a replica of the bucket that lags. */
+  async #rollBackBucket(): Promise<void> {
+    const ageMs = this.#host.random.below(BACKUP_AGE_MS_MAX)
+    const copy = await this.#bucket.copy()
+    this.#host.after(ageMs, async () => {
+      const newer = (await this.#bucket.keys()).filter((key) => !copy.has(key))
+      for (const topic of this.#operator.topics) topic.damagedTo = Number.POSITIVE_INFINITY
+      await Promise.all([this.#bucket.delete(newer), this.#bucket.write(copy)])
+      this.#report('bucket rolled back', `by ${ageMs} ms`)
+    })
+  }
+
+  /** All segments stay intact, so no record may be lost. */
+  async #rollBackManifest(topic: TopicLoad): Promise<void> {
+    const ageMs = this.#host.random.below(BACKUP_AGE_MS_MAX)
+    const copy = await this.#bucket.copy(this.#bucket.prefixOf(topic.id) + MANIFEST_NAME)
+    if (copy.size === 0) return
+    this.#host.after(ageMs, async () => {
+      await this.#bucket.write(copy)
+      this.#report('manifest rolled back', `that of ${topic.name}, by ${ageMs} ms`)
+    })
+  }
+
+  /** All segments stay intact, so no record may be lost. */
+  async #loseManifest(topic: TopicLoad): Promise<void> {
+    const keys = await this.#bucket.keys(this.#bucket.prefixOf(topic.id) + MANIFEST_NAME)
+    if (keys.length > 0) await this.#lose(keys[0]!)
+  }
+
+  async #loseSegment(topic: TopicLoad): Promise<void> {
+    const { random } = this.#host
+    const segments = (await this.#bucket.manifest(topic.id))?.segments ?? []
+    if (segments.length === 0) return
+    const { name, endOffset } = segments[random.below(segments.length)]!
+    topic.damagedTo = Math.max(topic.damagedTo, endOffset)
+    await this.#lose(this.#bucket.prefixOf(topic.id) + name)
+  }
+
+  /** Its key does not say whose records it has. */
+  async #loseShared(): Promise<void> {
+    const { random } = this.#host
+    const keys = await this.#bucket.keys(this.#bucket.sharedPrefix)
+    if (keys.length === 0) return
+    for (const topic of this.#operator.topics) if (topic.plan.isDiskless) topic.damagedTo = Number.POSITIVE_INFINITY
+    await this.#lose(keys[random.below(keys.length)]!)
+  }
+
+  async #lose(key: string): Promise<void> {
+    await this.#bucket.delete([key])
+    this.#report('object lost', key)
+  }
+
+  #report(event: string, details: string): void {
+    this.#trial.count(event)
+    this.#host.log(`${event}: ${details}`)
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * The checks after the faults of a tiered trial. Clients make progress, background work finishes, all replicas in turn serve every
+ * acknowledged record that was not deleted, and the bucket has exactly the objects that are needed.
+ */
+import type { Partition } from '@ottla/broker/partition/partition.ts'
+import type { KnobName } from '@ottla/broker/probes/probes.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import type { Trial } from '../search/trial.ts'
+import {
+  missingObjects,
+  orphanedObjects,
+  type PartitionView,
+  type ReplicaView,
+  unfinishedWork,
+} from './background-work.ts'
+import { Bucket } from './bucket.ts'
+import type { Operator } from './operator.ts'
+import { type Reading, rangesOf } from './record-history.ts'
+import type { TieredPlan } from './tiered-plan.ts'
+import type { TopicLoad } from './topic-load.ts'
+
+/** For each step. A request that the store never answers takes up to 30 s of it. */
+const WAIT_MS_MAX = 80_000
+const POLL_MS = 250
+/** Longer than any pause between two runs of a periodic task. */
+const GROWTH_PERIOD_MS = 6000
+const GROWTH_PERIODS = 4
+
+/** Ends the checks, as the later ones depend on the one that has failed. */
+export class Anomaly extends Error {}
+
+export interface FinalChecksOptions {
+  readonly cluster: SimulatedCluster
+  readonly trial: Trial
+  readonly plan: TieredPlan
+  readonly operator: Operator
+}
+
+export class FinalChecks {
+  readonly #options: FinalChecksOptions
+  readonly #bucket: Bucket
+  readonly #topics: readonly TopicLoad[]
+
+  constructor(options: FinalChecksOptions) {
+    this.#options = options
+    this.#bucket = new Bucket(options.cluster)
+    this.#topics = options.operator.topics
+  }
+
+  /** Rejects with Anomaly. The caller lets time pass. */
+  async run(): Promise<void> {
+    const { cluster, plan, operator, trial } = this.#options
+    await this.#await(() => (operator.isBusy ? 'stuck: an admin request does not succeed' : null))
+    await this.#await(() => this.#first((topic) => (topic.isProducing ? 'stuck: a send does not end' : null)))
+    if (plan.quirk !== null) await this.#checkGrowth()
+    await this.#within(operator.finish(), 'stuck: the final admin requests do not succeed')
+    await this.#await(() => this.#first((topic) => this.#replication(topic)))
+    // After an unclean election or a restore, the log may end before the offset up to which a consumer reads.
+    if (plan.isUnclean || trial.counts.has('backup restored')) for (const topic of this.#topics) topic.abortReading()
+    await this.#await(() => this.#first((topic) => (topic.isReading ? 'stuck: a consumer makes no progress' : null)))
+    await Promise.all(this.#topics.map((topic) => this.#within(sendOne(topic), `stuck: ${topic.name} takes no record`)))
+    await this.#await(() => (cluster.objects.lateRequests > 0 ? 'stuck: requests are still in flight' : null))
+    await this.#awaitRest({ removesOrphans: this.#isShortened('remote.orphan-scan-interval-ms') })
+    const first = await Promise.all(this.#topics.map((topic) => this.#checkRecords(topic)))
+    const leaders = this.#topics.map(({ state }) => state.leader)
+    await this.#restart(new Set(leaders))
+    await Promise.all(
+      this.#topics.map((topic, at) => this.#checkFollowers(topic, { leader: leaders[at]!, reading: first[at]! })),
+    )
+    await this.#awaitRest({ removesOrphans: true })
+  }
+
+  /** Lets each of the other replicas lead. It takes over the manifest, and must serve the same records as the first leader. */
+  async #checkFollowers(
+    topic: TopicLoad,
+    first: { readonly leader: number; readonly reading: Reading },
+  ): Promise<void> {
+    for (const id of topic.state.replicas.filter((one) => one !== first.leader)) {
+      await this.#await(async () => {
+        if (topic.state.leader !== id) await this.#options.operator.moveLeader(topic, id)
+        return topic.replica(id)?.isLeader ? null : `stuck: broker ${id} does not become the leader of ${topic.name}`
+      })
+      await this.#await(() => this.#pendingWork(topic, { removesOrphans: true }))
+      compareLeaders(topic, [first.reading, await this.#checkRecords(topic)])
+    }
+  }
+
+  /** A store that brokers cannot use must not fill up while nothing is produced. Then the operator repairs the store. */
+  async #checkGrowth(): Promise<void> {
+    const { cluster, trial } = this.#options
+    const counts = [(await this.#bucket.keys()).length]
+    do {
+      if (counts.length > GROWTH_PERIODS) throw new Anomaly(`growth: the idle bucket has ${counts.join(', ')} objects`)
+      await cluster.time.sleep(GROWTH_PERIOD_MS)
+      counts.push((await this.#bucket.keys()).length)
+    } while (counts.at(-1)! > counts.at(-2)!)
+    cluster.objects.quirk = null
+    trial.log('the object store is repaired')
+  }
+
+  /** `removesOrphans`: whether each leader scans for orphaned objects in time. */
+  async #awaitRest(options: { readonly removesOrphans: boolean }): Promise<void> {
+    for (const topic of this.#topics) await this.#await(() => this.#pendingWork(topic, options))
+    await this.#await(() => this.#unneededObjects())
+  }
+
+  async #pendingWork(
+    topic: TopicLoad,
+    { removesOrphans }: { readonly removesOrphans: boolean },
+  ): Promise<string | null> {
+    const view = await this.#viewOf(topic)
+    if (view === null) return `stuck: a replica of ${topic.name} is offline`
+    const anomaly = this.#replication(topic) ?? unfinishedWork(view) ?? (removesOrphans ? orphanedObjects(view) : null)
+    return anomaly === null ? null : `${anomaly} (${topic.name})`
+  }
+
+  #replication(topic: TopicLoad): string | null {
+    const { cluster } = this.#options
+    const down = cluster.ids.find((id) => cluster.serving(id) === null)
+    if (down !== undefined) return `stuck: broker ${down} does not serve`
+    const { replicas, isr, leader, removingReplicas = [] } = topic.state
+    const isWhole = isr.length === replicas.length && removingReplicas.length === 0 && topic.replica(leader)?.isLeader
+    return isWhole ? null : `stuck: the replicas do not recover: ${JSON.stringify(topic.state)}`
+  }
+
+  async #unneededObjects(): Promise<string | null> {
+    const shared = await this.#bucket.keys(this.#bucket.sharedPrefix)
+    if (shared.length > 0) return `orphaned: ${shared.length} shared objects stay after the merge, such as ${shared[0]}`
+    if (!this.#isShortened('remote.deleted-topic-delay-ms')) return null
+    for (const { id, name } of this.#options.operator.deletedTopics) {
+      const { length } = await this.#bucket.keys(this.#bucket.prefixOf(id))
+      if (length > 0) return `orphaned: ${length} objects of the deleted topic ${name} stay`
+    }
+    return null
+  }
+
+  /** Whether this run is long enough for a timer that takes hours in production. */
+  #isShortened(knob: KnobName): boolean {
+    return this.#options.trial.features.has(`knob:${knob}`)
+  }
+
+  async #viewOf(topic: TopicLoad): Promise<PartitionView | null> {
+    const prefix = this.#bucket.prefixOf(topic.id)
+    const { segments = [], chapters = [] } = (await this.#bucket.manifest(topic.id)) ?? {}
+    const objects = (await this.#bucket.keys(prefix)).map((key) => key.slice(prefix.length))
+    const { replicas, leader: leaderId } = topic.state
+    const views = replicas.flatMap((id) => replicaView(id, topic.replica(id)))
+    const leader = views.find(({ id }) => id === leaderId)
+    if (leader === undefined || views.length < replicas.length) return null
+    const followers = views.filter((view) => view !== leader)
+    const deletableTo = this.#options.plan.isUnclean ? Number.POSITIVE_INFINITY : topic.history.deletableTo
+    return { isDiskless: topic.plan.isDiskless, leader, followers, deletableTo, segments, chapters, objects }
+  }
+
+  async #checkRecords(topic: TopicLoad): Promise<Reading> {
+    const { isUnclean } = this.#options.plan
+    const consuming = topic.read('beginning', { signal: new AbortController().signal }).catch((error: Error) => {
+      throw new Anomaly(`unreadable: ${topic.name}: ${error.message}`)
+    })
+    const reading = await this.#within(consuming, `stuck: a consumer of ${topic.name} does not reach the end`)
+    const view = await this.#viewOf(topic)
+    if (view === null) throw new Anomaly(`stuck: a replica of ${topic.name} is offline`)
+    const [anomaly] = [
+      ...(isUnclean ? [] : topic.history.check(reading, view.leader.logStartOffset)),
+      ...missingObjects(view, { allowsGaps: false }),
+    ]
+    if (anomaly !== undefined) throw new Anomaly(`${anomaly} (${topic.name})`)
+    return reading
+  }
+
+  async #restart(ids: Iterable<number>): Promise<void> {
+    const { cluster, trial } = this.#options
+    for (const id of ids) {
+      trial.log(`broker ${id} restarts for the final checks`)
+      await this.#within(cluster.endBroker(id), `stuck: broker ${id} does not stop`)
+      await this.#within(cluster.launchBroker(id), `stuck: broker ${id} does not start`)
+      await this.#await(() => this.#first((topic) => this.#replication(topic)))
+    }
+  }
+
+  #first(anomalyOf: (topic: TopicLoad) => string | null): string | null {
+    for (const topic of this.#topics) {
+      const anomaly = anomalyOf(topic)
+      if (anomaly !== null) return `${anomaly} (${topic.name})`
+    }
+    return null
+  }
+
+  /** Waits until `pending` returns null. What it returns at the timeout is the anomaly. */
+  async #await(pending: () => string | null | Promise<string | null>): Promise<void> {
+    const { time } = this.#options.cluster
+    const endMs = time.monotonicMs() + WAIT_MS_MAX
+    for (let anomaly = await pending(); anomaly !== null; anomaly = await pending()) {
+      if (time.monotonicMs() >= endMs) throw new Anomaly(anomaly)
+      await time.sleep(POLL_MS)
+    }
+  }
+
+  #within<T>(promise: Promise<T>, anomaly: string): Promise<T> {
+    const timeout = this.#options.cluster.time.sleep(WAIT_MS_MAX).then(() => Promise.reject(new Anomaly(anomaly)))
+    return Promise.race([promise, timeout])
+  }
+}
+
+async function sendOne(topic: TopicLoad): Promise<void> {
+  for (let isAcknowledged = false; !isAcknowledged; ) isAcknowledged = await topic.send()
+}
+
+function replicaView(id: number, partition: Partition | undefined): ReplicaView[] {
+  if (partition === undefined) return []
+  const { logStartOffset, logEndOffset, highWatermark, log } = partition
+  const baseOffsets = log.retainedSegments.map(({ baseOffset }) => baseOffset)
+  return [{ id, logStartOffset, logEndOffset, highWatermark, baseOffsets }]
+}
+
+/** Also after unclean elections, all leaders serve the same records. Only a requested deletion may have gone further on one of them. */
+function compareLeaders({ name, history }: TopicLoad, [before, after]: readonly [Reading, Reading]): void {
+  const [firstAfter = Number.POSITIVE_INFINITY] = after.records.keys()
+  const from = Math.min(firstAfter, history.deletableTo)
+  const offsets = [...new Set([...before.records.keys(), ...after.records.keys()])]
+  const isDeleted = (offset: number): boolean => offset < from && !after.records.has(offset)
+  const differing = offsets.filter((one) => !isDeleted(one) && before.records.get(one) !== after.records.get(one))
+  if (differing.length > 0) throw new Anomaly(`diverged: two leaders of ${name} differ at ${rangesOf(differing)}`)
+}

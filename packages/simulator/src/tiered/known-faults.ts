@@ -1,0 +1,59 @@
+/** Faults of tiered and diskless topics that the search finds, and that are not fixed yet. A fix removes its entry. */
+import type { KnownFault } from '../search/scenario.ts'
+
+export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
+  {
+    name: 'restore-truncates-bucket',
+    summary: 'A leader that was restored from a backup deletes all newer records from the bucket',
+    features: ['disaster:restored-backup'],
+    anomaly: /^lost/,
+  },
+  {
+    name: 'older-manifest-loses-segments',
+    summary: 'After a rollback of the manifest the leader deletes the newer segments, and consumers skip them silently',
+    features: ['disaster:manifest-rollback', 'disaster:bucket-rollback'],
+    anomaly: /^(skip|lost)/,
+  },
+  {
+    name: 'compacted-epoch-truncates-bucket',
+    summary: 'A new leader deletes uploaded segments from the first leader epoch on that compaction has hidden from it',
+    features: ['compaction-before-tiering'],
+    anomaly: /^(skip|lost)/,
+  },
+  {
+    name: 'upload-outlives-tiering',
+    summary: 'An upload that ends after tiering was disabled makes all earlier segments count as uploaded later',
+    features: ['tiering-disabled-during-upload'],
+    anomaly: /^(skip|lost|stuck: a consumer)/,
+  },
+  {
+    name: 'sweep-deletes-first-objects',
+    summary: 'A sweep with a slow LIST deletes the first shared objects that its own broker writes meanwhile',
+    features: ['slow-list-with-diskless'],
+    anomaly: /^(skip|lost)/,
+  },
+  {
+    name: 'old-process-sweeps-successor',
+    summary: 'A replaced process that still reaches the bucket deletes the shared objects of its successor',
+    features: ['replaced-process-with-diskless'],
+    anomaly: /^(skip|lost)/,
+  },
+  {
+    name: 'merge-never-ends',
+    summary: 'A merge reads its objects one by one within the timeout of its PUT, so that every retry times out',
+    features: ['slow-get-with-diskless'],
+    anomaly: /^not merged/,
+  },
+  {
+    name: 'uploads-without-end',
+    summary: 'While the manifest cannot be written, each retry uploads the segment under a new key',
+    features: ['store-quirk'],
+    anomaly: /^growth/,
+  },
+  {
+    name: 'lost-manifest-hides-segments',
+    summary: 'Without their manifest, intact segments cannot be read, although the leader had the whole list',
+    features: ['disaster:lost-manifest'],
+    anomaly: /^stuck/,
+  },
+]

@@ -1,0 +1,294 @@
+/**
+ * What an operator does to tiered and diskless topics through the admin API: creates and deletes them, changes their settings, moves
+ * their replicas and deletes records. Records in the topic's history what each action may delete.
+ */
+import type { Random } from '@ottla/base/random.ts'
+import {
+  alterPartitionReassignments,
+  createTopics,
+  deleteRecords,
+  deleteTopics,
+  electLeaders,
+  incrementalAlterConfigs,
+} from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import type { SimulatedCluster } from '../cluster.ts'
+import type { Trial } from '../search/trial.ts'
+import type { Configs, TieredPlan, TopicPlan, UntieredMode } from './tiered-plan.ts'
+import { TopicLoad } from './topic-load.ts'
+
+/** Null removes a setting. */
+type Changes = { readonly [name: string]: string | null }
+
+/** An action on one topic. */
+export type Operation = readonly [name: string, run: (topic: TopicLoad, random: Random) => Promise<unknown>]
+
+export interface OperatorOptions {
+  readonly cluster: SimulatedCluster
+  readonly trial: Trial
+  readonly client: Client
+  readonly plan: TieredPlan
+}
+
+const COPY_DISABLED = { 'remote.log.copy.disable': 'true', 'local.retention.bytes': null }
+const COPY_ENABLED = { 'remote.log.copy.disable': null, 'local.retention.bytes': '3000' }
+/** None of these loses a record. The broker rejects some of them, depending on the topic. */
+const TOPIC_CHANGES: readonly Changes[] = [
+  { 'local.retention.bytes': '1' },
+  { 'local.retention.bytes': '10000' },
+  { 'remote.copy.lag.ms': '4000' },
+  { 'remote.copy.lag.ms': null },
+  COPY_DISABLED,
+  COPY_ENABLED,
+  { 'diskless.enable': 'true' },
+  { 'diskless.enable': 'false' },
+]
+const BROKER_CHANGES: readonly Changes[] = [
+  { 'log.cleanup.policy': 'compact' },
+  { 'log.cleanup.policy': 'delete' },
+  { 'diskless.cache.bytes': '0' },
+  { 'diskless.cache.bytes': null },
+]
+const DISABLED = { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }
+/** Each has a policy, as the default of the brokers may become `compact`. */
+const UNTIERED: Readonly<Record<UntieredMode, Configs>> = {
+  keep: { 'cleanup.policy': 'delete' },
+  retention: { 'cleanup.policy': 'delete', 'retention.bytes': '3000' },
+  compact: { 'cleanup.policy': 'compact' },
+}
+/** Longer than any upload that succeeds. */
+const DRAIN_MS = 6000
+/** After the faults, everything is copied and then read from the bucket. */
+const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', 'remote.copy.lag.ms': null }
+const UNTIERED_MS_MAX = [500, 3000, 8000] as const
+/** So that the bucket has some segments. */
+const RECORDS_BEFORE_DISABLING = 30
+const REQUEST = { timeoutMs: 4000 }
+const RETRY_BACKOFF_MS = 500
+
+export class Operator {
+  /** The topics that exist. */
+  readonly topics: TopicLoad[] = []
+  readonly deletedTopics: TopicLoad[] = []
+  /** Counts the actions that delete data on purpose, or change the set of topics. An earlier backup does not fit after them. */
+  deletions = 0
+  readonly #options: OperatorOptions
+  readonly #running = new Set<Promise<unknown>>()
+  #created = 0
+  #isStopped = false
+
+  constructor(options: OperatorOptions) {
+    this.#options = options
+  }
+
+  get operations(): readonly Operation[] {
+    const { isUnclean } = this.#options.plan
+    const all: readonly Operation[] = [
+      ['delete-records', (topic, random) => this.#deleteRecords(topic, random.below(topic.history.endOffset + 1))],
+      ['reassignment', (topic, random) => this.#reassign(topic, this.#someBrokers(random, 2 + random.below(2)))],
+      ['preferred-election', (topic, random) => this.moveLeader(topic, pick(random, topic.state.replicas))],
+      ['topic-settings', (topic, random) => this.#changeSettings(topic, pick(random, TOPIC_CHANGES))],
+      ['broker-settings', (_, random) => this.#configure('', pick(random, BROKER_CHANGES))],
+      ['topic-replaced', (topic) => this.#replace(topic)],
+      ['tiering-disabled', (topic, random) => this.#disableTiering(topic, random)],
+    ]
+    // After an unclean election without tiering, the log may start anywhere.
+    return all.filter(([name]) => !isUnclean || name !== 'tiering-disabled')
+  }
+
+  get isBusy(): boolean {
+    return this.#running.size > 0
+  }
+
+  /** Runs the operation on a random topic. */
+  begin([name, run]: Operation, random: Random): void {
+    if (this.topics.length === 0 || this.#isStopped) return
+    this.#options.trial.count(`operation:${name}`)
+    this.#track(run(pick(random, this.topics), random))
+  }
+
+  /** Creates the topic at its planned time, and starts its clients. */
+  schedule(plan: TopicPlan): void {
+    this.#track(this.#options.cluster.time.sleep(plan.createdAfterMs).then(() => this.#create(plan)))
+  }
+
+  /** No new actions begin, and the clients stop. */
+  stop(): void {
+    this.#isStopped = true
+    for (const topic of this.topics) topic.stop()
+  }
+
+  /** Sets the final settings, and deletes the records whose objects were lost, as docs/storage.md advises. Retries without a limit. */
+  async finish(): Promise<void> {
+    await this.#retry(() => this.#configure('', { 'log.cleanup.policy': null }))
+    for (const topic of this.topics) {
+      await this.#retry(() => this.#configure(topic.name, FINAL))
+      if (topic.damagedTo === 0) continue
+      await this.#retry(async () => {
+        const endOffset = topic.replica(topic.state.leader)?.logEndOffset
+        return endOffset !== undefined && (await this.#deleteRecords(topic, Math.min(topic.damagedTo, endOffset)))
+      })
+    }
+  }
+
+  /** Tries once to let this replica lead. */
+  async moveLeader(topic: TopicLoad, leader: number): Promise<void> {
+    const { replicas, removingReplicas = [], addingReplicas = [] } = topic.state
+    if (addingReplicas.length > 0) return
+    await this.#reassign(topic, [leader, ...replicas.filter((id) => id !== leader && !removingReplicas.includes(id))])
+  }
+
+  #track(running: Promise<unknown>): void {
+    this.#running.add(running)
+    void running.then(() => this.#running.delete(running))
+  }
+
+  async #retry(attempt: (attempts: number) => Promise<boolean>): Promise<void> {
+    for (let attempts = 0; !(await attempt(attempts)); attempts++) {
+      await this.#options.cluster.time.sleep(RETRY_BACKOFF_MS)
+    }
+  }
+
+  async #create(plan: TopicPlan): Promise<void> {
+    const { cluster, trial, client } = this.#options
+    const name = `t${++this.#created}`
+    const assignments = [this.#someBrokers(trial.random(`replicas of ${name}`), plan.replicationFactor)]
+    this.deletions++
+    await this.#retry(async (attempts) => {
+      const tiering = plan.untiered === null ? tieredConfigs(plan, attempts) : UNTIERED[plan.untiered.mode]
+      const entries = Object.entries({ ...plan.configs, ...tiering })
+      const configs = Object.fromEntries(entries.filter((entry): entry is [string, string] => entry[1] !== null))
+      await createTopics(client, [{ name, assignments, configs }], REQUEST).catch(() => [])
+      return cluster.image.topicsByName.has(name)
+    })
+    this.deletions++
+    const kind = plan.isDiskless ? 'diskless' : (plan.untiered?.mode ?? 'tiered')
+    trial.log(`topic ${name} (${kind}) is created on ${assignments[0]}`)
+    const topic = new TopicLoad(name, { ...this.#options, plan })
+    this.topics.push(topic)
+    if (!this.#isStopped) topic.start()
+    const { untiered, replicaAddedAfterMs } = plan
+    if (replicaAddedAfterMs !== null) cluster.time.after(replicaAddedAfterMs, () => this.#addReplica(topic))
+    if (untiered !== null) await this.#enableTieringAfter(topic, () => cluster.time.sleep(untiered.forMs))
+  }
+
+  #addReplica(topic: TopicLoad): void {
+    if (this.#isStopped || !this.topics.includes(topic)) return
+    const { replicas } = topic.state
+    const added = this.#options.cluster.ids.filter((id) => !replicas.includes(id)).slice(0, 1)
+    this.#track(this.#reassign(topic, [...replicas, ...added]))
+  }
+
+  /** Deletes the topic, and creates a similar one. */
+  async #replace(topic: TopicLoad): Promise<void> {
+    const { cluster, trial, client } = this.#options
+    if (topic.untiered !== null || this.deletedTopics.length > 0) return
+    this.topics.splice(this.topics.indexOf(topic), 1)
+    this.deletedTopics.push(topic)
+    this.deletions++
+    topic.history.allowAnyDeletion()
+    topic.stop()
+    topic.abortReading()
+    await this.#retry(async () => {
+      await deleteTopics(client, [topic.name], REQUEST).catch(() => [])
+      return !cluster.image.topicsById.has(topic.id)
+    })
+    trial.log(`topic ${topic.name} is deleted`)
+    await this.#create({ ...topic.plan, untiered: null })
+  }
+
+  /** Deletes what only the bucket has. Tiering is enabled again after some seconds. */
+  async #disableTiering(topic: TopicLoad, random: Random): Promise<void> {
+    const { trial, cluster } = this.#options
+    if (topic.untiered !== null || topic.sent < RECORDS_BEFORE_DISABLING) return
+    // Each time excuses the loss of what only the bucket has, and so hides earlier losses.
+    if (topic.wasTieringDisabled && !trial.has('tiering-disabled-again', 4)) return
+    const mode = pick(random, ['keep', 'retention', 'compact'] as const)
+    const forMs = random.below(pick(random, UNTIERED_MS_MAX))
+    // The broker must reject this for a diskless topic, so it explains no loss there.
+    const disabled = { ...DISABLED, ...UNTIERED[mode] }
+    if (topic.plan.isDiskless) return void (await this.#configure(topic.name, disabled))
+    topic.untiered = mode
+    topic.wasTieringDisabled = true
+    this.deletions++
+    const isDrained = !trial.has('tiering-disabled-during-upload', 1)
+    if (isDrained) {
+      await this.#retry(() => this.#configure(topic.name, { ...COPY_DISABLED, 'cleanup.policy': 'delete' }))
+      await cluster.time.sleep(DRAIN_MS)
+    }
+    await this.#enableTieringAfter(topic, async () => {
+      await this.#configure(topic.name, { ...disabled, ...(isDrained && COPY_ENABLED) })
+      await cluster.time.sleep(forMs)
+    })
+  }
+
+  /** Without tiering, the partition starts where the local log of its leader does. */
+  async #enableTieringAfter(topic: TopicLoad, untiered: () => Promise<void>): Promise<void> {
+    const endDeletions = topic.history.allowAnyDeletion()
+    await untiered()
+    await this.#retry((attempts) => this.#configure(topic.name, tieredConfigs(topic.plan, attempts)))
+    endDeletions(topic.untiered === 'retention' ? topic.sent : topic.observeLocalStart())
+    topic.untiered = null
+    this.deletions++
+  }
+
+  async #changeSettings(topic: TopicLoad, changes: Changes): Promise<void> {
+    if (topic.untiered === null) await this.#configure(topic.name, changes)
+  }
+
+  async #deleteRecords(topic: TopicLoad, beforeOffset: number): Promise<boolean> {
+    const { client, trial } = this.#options
+    const { history, place } = topic
+    this.deletions++
+    history.allowDeletion(beforeOffset)
+    const [outcome] = await deleteRecords(client, [{ ...place, beforeOffset }], REQUEST).catch(() => [])
+    this.deletions++
+    const isDone = outcome?.error === null
+    if (isDone) history.deletedTo = Math.max(history.deletedTo, beforeOffset)
+    trial.log(`DeleteRecords of ${topic.name} below ${beforeOffset} ${isDone ? 'succeeds' : 'fails'}`)
+    return isDone
+  }
+
+  #someBrokers(random: Random, count: number): number[] {
+    return shuffled(random, this.#options.cluster.ids).slice(0, count)
+  }
+
+  /** Also elects the first of the replicas, if it is in the ISR. */
+  async #reassign(topic: TopicLoad, replicas: readonly number[]): Promise<void> {
+    const { client, trial } = this.#options
+    const [outcome] = await alterPartitionReassignments(client, [{ ...topic.place, replicas }], REQUEST).catch(() => [])
+    if (outcome?.error === null) trial.log(`${topic.name} is reassigned to ${replicas}`)
+    await electLeaders(client, 'preferred', { ...REQUEST, partitions: [topic.place] }).catch(() => [])
+  }
+
+  /** `name`: of the topic, or empty for all brokers. Resolves with whether the change is certain. */
+  async #configure(name: string, values: Changes): Promise<boolean> {
+    const { client, trial } = this.#options
+    const changes = Object.entries(values).map(([setting, value]) => {
+      return { name: setting, operation: value === null ? 'delete' : 'set', value } as const
+    })
+    const resource = { type: name === '' ? 'broker' : 'topic', name } as const
+    const [outcome] = await incrementalAlterConfigs(client, [{ resource, changes }], REQUEST).catch(() => [])
+    const isDone = outcome?.error === null
+    trial.log(`${name || 'all brokers'}: ${JSON.stringify(values)}${isDone ? '' : ' fails'}`)
+    return isDone
+  }
+}
+
+/** The first attempt leaves the cleanup policy to the brokers, which fails while their default is `compact`. */
+function tieredConfigs({ retentionBytes }: TopicPlan, attempts: number): Changes {
+  return {
+    'remote.storage.enable': 'true',
+    'cleanup.policy': attempts === 0 ? null : 'delete',
+    'retention.bytes': retentionBytes === null ? null : `${retentionBytes}`,
+  }
+}
+
+function pick<T>(random: Random, items: readonly T[]): T {
+  return items[random.below(items.length)]!
+}
+
+function shuffled(random: Random, ids: readonly number[]): number[] {
+  const left = [...ids]
+  return ids.map(() => left.splice(random.below(left.length), 1)[0]!)
+}

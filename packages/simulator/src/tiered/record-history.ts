@@ -1,0 +1,151 @@
+/**
+ * What the clients of one partition have seen: acknowledged records, and what consumers have read. Decides whether a missing record is
+ * explained by a deletion or by compaction. Pure.
+ */
+
+export interface SentRecord {
+  /** Identifies the value. */
+  readonly name: string
+  /** Whether a later record may have the same key, so that compaction may remove this one. */
+  readonly isSupersedable: boolean
+}
+
+/** Offsets that a consumer has passed without getting a record. */
+interface Gap {
+  readonly from: number
+  readonly to: number
+  /** `deletableTo` at that time. */
+  readonly deletableTo: number
+}
+
+/** One pass of a consumer. */
+export interface Reading {
+  /** The names of the records, by offset. */
+  readonly records: Map<number, string>
+  readonly gaps: Gap[]
+  /** The next offset. */
+  position: number
+}
+
+export class RecordHistory {
+  /** Records below this offset were deleted for certain. */
+  deletedTo = 0
+  /** While this is set, any record may be deleted. */
+  #isUnbounded = false
+  #deletableTo = 0
+  readonly #acknowledged = new Map<number, SentRecord>()
+  #readings: Reading[] = []
+  readonly #anomalies: string[] = []
+  #generation = 0
+
+  /** Records below this offset may have been deleted. */
+  get deletableTo(): number {
+    return this.#isUnbounded ? Number.POSITIVE_INFINITY : this.#deletableTo
+  }
+
+  /** The offset after the last acknowledged record. */
+  get endOffset(): number {
+    return Math.max(-1, ...this.#acknowledged.keys()) + 1
+  }
+
+  allowDeletion(beforeOffset: number): void {
+    this.#deletableTo = Math.max(this.#deletableTo, beforeOffset)
+  }
+
+  /** Any record may be deleted until the returned function is called with the offset that the deletions cannot have passed. */
+  allowAnyDeletion(): (beforeOffset: number) => void {
+    this.#isUnbounded = true
+    return (beforeOffset) => {
+      this.#isUnbounded = false
+      this.allowDeletion(beforeOffset)
+    }
+  }
+
+  /** Returns the function to call when the record is acknowledged. */
+  send(record: SentRecord): (offset: number) => void {
+    const generation = this.#generation
+    return (offset) => {
+      if (generation !== this.#generation) return
+      const earlier = this.#acknowledged.get(offset)
+      if (earlier !== undefined) this.#anomalies.push(`lost: offset ${offset} was acknowledged for two records`)
+      this.#acknowledged.set(offset, record)
+    }
+  }
+
+  /**
+   * The cluster was restored from a backup: records from this offset on may be lost, and their offsets may be used again. Requests and
+   * readings that are in flight are ignored.
+   */
+  rollBack(endOffset: number): void {
+    this.#anomalies.push(...this.#readings.flatMap((reading) => this.#checkReading(reading)))
+    this.#readings = []
+    this.#generation++
+    this.deletedTo = 0
+    for (const offset of this.#acknowledged.keys()) if (offset >= endOffset) this.#acknowledged.delete(offset)
+  }
+
+  beginReading(position: number): Reading {
+    const reading = { records: new Map(), gaps: [], position }
+    this.#readings.push(reading)
+    return reading
+  }
+
+  read(reading: Reading, { offset, name }: { readonly offset: number; readonly name: string }): void {
+    const { position } = reading
+    if (offset < position) this.#anomalies.push(`reordered: a consumer at ${position} has read offset ${offset}`)
+    if (offset > position) reading.gaps.push({ from: position, to: offset, deletableTo: this.deletableTo })
+    reading.records.set(offset, name)
+    reading.position = offset + 1
+  }
+
+  /** The anomalies of all readings. `last` has read the whole partition, which begins at `startOffset`, after all faults. */
+  check(last: Reading, startOffset: number): string[] {
+    const lost = this.#required(startOffset, Number.POSITIVE_INFINITY).filter((offset) => !last.records.has(offset))
+    return [
+      ...(lost.length > 0 ? [`lost: the acknowledged records at ${rangesOf(lost)} cannot be read`] : []),
+      ...this.#checkStart(startOffset),
+      ...this.anomalies,
+    ]
+  }
+
+  /** What is wrong so far. */
+  get anomalies(): string[] {
+    return [...new Set([...this.#anomalies, ...this.#readings.flatMap((reading) => this.#checkReading(reading))])]
+  }
+
+  #checkStart(startOffset: number): string[] {
+    if (startOffset < this.deletedTo) {
+      return [`deletion undone: the log starts at ${startOffset}, but was deleted up to ${this.deletedTo}`]
+    }
+    if (startOffset <= this.deletableTo) return []
+    return [`lost: the log starts at ${startOffset}, but only records below ${this.deletableTo} may be deleted`]
+  }
+
+  #checkReading({ records, gaps }: Reading): string[] {
+    const skipped = gaps.flatMap(({ from, to, deletableTo }) => this.#required(Math.max(from, deletableTo), to))
+    const changed = [...records].filter(([offset, name]) => (this.#acknowledged.get(offset)?.name ?? name) !== name)
+    const offsets = changed.map(([offset]) => offset)
+    return [
+      ...(skipped.length > 0 ? [`skip: a consumer has skipped ${rangesOf(skipped)} without an error`] : []),
+      ...(changed.length > 0 ? [`changed: a consumer has read other records at ${rangesOf(offsets)}`] : []),
+    ]
+  }
+
+  /** The offsets in the range whose records compaction must keep. */
+  #required(from: number, to: number): number[] {
+    return [...this.#acknowledged]
+      .filter(([offset, { isSupersedable }]) => offset >= from && offset < to && !isSupersedable)
+      .map(([offset]) => offset)
+  }
+}
+
+/** For example `1-3, 7`. */
+export function rangesOf(offsets: readonly number[]): string {
+  const ranges: [first: number, last: number][] = []
+  for (const offset of offsets.toSorted((left, right) => left - right)) {
+    const last = ranges.at(-1)
+    if (last?.[1] === offset - 1) last[1] = offset
+    else ranges.push([offset, offset])
+  }
+  return ranges.map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`)).join(', ')
+}

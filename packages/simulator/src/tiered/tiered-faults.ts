@@ -1,0 +1,82 @@
+/** The kinds of faults from which a trial of the tiered scenario chooses. */
+import { clusterFaults } from '../faults/cluster-faults.ts'
+import type { Fault, FaultHost } from '../faults/fault.ts'
+import { ObjectFaults } from '../faults/object-faults.ts'
+import type { Trial } from '../search/trial.ts'
+import { Disasters } from './disasters.ts'
+import type { Operation, Operator } from './operator.ts'
+import { isAllowed, type TieredPlan } from './tiered-plan.ts'
+
+/** Those that change leaders, interrupt background work or delay metadata. The cluster scenarios have the others. */
+const BROKER_FAULTS = [
+  'kill',
+  'power-loss',
+  'power-loss-of-all',
+  'shutdown',
+  'pause',
+  'pause-without-lease',
+  'lost-disk',
+  'broker-partition',
+  'store-partition',
+  'slow-store',
+  'slow-fsync',
+]
+/** Of each group, so that the size of a group does not decide how often its faults occur. */
+const OFFERED = { brokers: 4, objects: 3, operations: 2 }
+/** The share of runs that have a disaster. Most of them excuse losses, which could hide other faults. */
+const DISASTER_ONE_IN: { readonly [name: string]: number } = {
+  'replaced-process': 2,
+  'restored-backup': 4,
+  'any-lost-disk': 1,
+}
+const OTHER_DISASTER_ONE_IN = 6
+
+export interface TieredFaultsOptions {
+  readonly trial: Trial
+  readonly plan: TieredPlan
+  readonly operator: Operator
+  /** The operations of this run. As faults they also begin right after probed states. */
+  readonly operations: readonly Operation[]
+}
+
+export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): readonly Fault[] {
+  const { trial, plan, operator, operations } = options
+  const offer = (group: keyof typeof OFFERED, faults: readonly Fault[]): Fault[] => {
+    const rank = ([name]: Fault): number => trial.random(`offer of ${name}`).float()
+    return faults.toSorted((left, right) => rank(left) - rank(right)).slice(0, OFFERED[group])
+  }
+  const brokers = clusterFaults(host, { losesDisks: true }).filter(([name]) => BROKER_FAULTS.includes(name))
+  const objects = new ObjectFaults(host)
+  const triggered = operations.map((one): Fault => [one[0], () => operator.begin(one, host.random)])
+  const offered = [
+    ...offer('brokers', brokers),
+    ...offer('objects', [...objects.all, ...objects.degradations]),
+    ...offer('operations', triggered),
+  ]
+  const isOn = ([name]: Fault): boolean => isAllowed(trial, { name, hasDiskless: plan.hasDiskless })
+  const disasters = disastersOf(host, options).filter(isOn)
+  // Each occurs at least once, and early enough to have consequences.
+  for (const [name, begin] of disasters) {
+    const random = trial.random(`first ${name}`)
+    const id = host.cluster.ids[random.below(plan.brokers)]!
+    host.after(random.float() * trial.faultsMs * (name === 'replaced-process' ? 0.2 : 0.7), () => begin(id))
+  }
+  return [...offered.filter(isOn), ...disasters]
+}
+
+function disastersOf(host: FaultHost, options: TieredFaultsOptions): readonly Fault[] {
+  const { plan } = options
+  if (!plan.has('disasters', 1)) return []
+  const all: readonly Fault[] = plan.isUnclean
+    ? [['any-lost-disk', (id) => loseDisk(host, id)]]
+    : new Disasters(host, options).all
+  return all.filter(([name]) => plan.has(`disaster:${name}`, DISASTER_ONE_IN[name] ?? OTHER_DISASTER_ONE_IN))
+}
+
+/** Also the last copy of some records. */
+function loseDisk({ cluster, log, later, start }: FaultHost, id: number): void {
+  if (cluster.isRunning(id)) cluster.crashBroker(id, { power: true })
+  cluster.replaceDisk(id)
+  log(`broker ${id} loses its disk`)
+  later(() => start(id))
+}

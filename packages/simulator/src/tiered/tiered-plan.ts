@@ -1,0 +1,129 @@
+/** What a trial of the tiered scenario draws before it begins: brokers, settings, topics and the properties of the object store. */
+import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
+import type { ObjectOperation, ObjectQuirk } from '../faults/failing-objects.ts'
+import type { Trial } from '../search/trial.ts'
+import { drawEmphasis, type HasFeature } from './emphasis.ts'
+
+export type Configs = { readonly [name: string]: string }
+
+/** How a topic is configured while it is not tiered. */
+export type UntieredMode = 'keep' | 'retention' | 'compact'
+
+export interface TopicPlan {
+  readonly isDiskless: boolean
+  /** When the topic is created, from the beginning of the faults. */
+  readonly createdAfterMs: number
+  /** Set if the topic has records before tiering is enabled. */
+  readonly untiered: { readonly mode: UntieredMode; readonly forMs: number } | null
+  readonly replicationFactor: number
+  /** When a topic with two replicas gets a third one, after its creation. */
+  readonly replicaAddedAfterMs: number | null
+  /** `retention.bytes`; null for no limit. */
+  readonly retentionBytes: number | null
+  readonly configs: Configs
+}
+
+export interface TieredPlan {
+  /** For the features that are drawn later. */
+  readonly has: HasFeature
+  readonly brokers: number
+  readonly settings: Configs
+  /** Unclean elections are allowed and any disk may be lost, so acknowledged records may be lost too. */
+  readonly isUnclean: boolean
+  readonly topics: readonly TopicPlan[]
+  readonly hasDiskless: boolean
+  /** The latency of the object store during the whole run. */
+  readonly latencyMs: Readonly<Record<ObjectOperation, number>>
+  /** Only while there are faults, as the uploads would not catch up. */
+  readonly segmentUploadMs: number
+  readonly listPageLength: number
+  readonly quirk: ObjectQuirk | null
+}
+
+const SETTINGS = {
+  ...TIERED_BROKER,
+  'broker.session.timeout.ms': '3000',
+  'log.flush.offset.checkpoint.interval.ms': '1000',
+  'log.cleaner.backoff.ms': '500',
+  'replica.lag.time.max.ms': '5000',
+  'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector',
+}
+const CLEAN = { 'min.insync.replicas': '2' }
+const UNCLEAN = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' }
+const RETENTION_BYTES = 30_000
+/** With the smallest request timeout of the probes, this is as slow for one merge as 100 ms are with the production defaults. */
+const SLOW_GET_MS = 400
+const SLOW_LIST_MS = 2000
+const SEGMENT_UPLOAD_MS = 1500
+
+export function planOf(trial: Trial): TieredPlan {
+  const has = drawEmphasis(trial)
+  const isUnclean = has('unclean-elections', 5)
+  const topics = (has('second-topic') ? ['a', 'b'] : ['a']).map((name) => topicPlanOf(trial, { name, isUnclean, has }))
+  const hasDiskless = topics.some(({ isDiskless }) => isDiskless)
+  const latencyMs = trial.pick('object-latency', [0, 5, 20])
+  const isSlow = (name: string): boolean => has(`always-${name}`, 3) && isAllowed(trial, { name, hasDiskless })
+  const [get, list] = [isSlow('slow-get') ? SLOW_GET_MS : latencyMs, isSlow('slow-list') ? SLOW_LIST_MS : latencyMs]
+  const quirks = ['rejects matching If-Match', 'denies conditional writes'] as const
+  return {
+    has,
+    brokers: has('fourth-broker', 3) ? 4 : 3,
+    settings: { ...SETTINGS, ...settingsOf(trial) },
+    isUnclean,
+    topics,
+    hasDiskless,
+    latencyMs: { get, put: 4 * latencyMs, list, delete: latencyMs },
+    segmentUploadMs: has('slow-uploads', 5) ? SEGMENT_UPLOAD_MS : 0,
+    listPageLength: list < SLOW_LIST_MS && has('short-list-pages') ? 7 : 1000,
+    quirk: has('store-quirk', 5) ? quirks[trial.random('quirk').below(quirks.length)]! : null,
+  }
+}
+
+/**
+ * Whether the run may have the fault. Its combination with diskless topics is a feature of its own, so that a known fault of diskless
+ * topics does not switch it off for tiered ones.
+ */
+export function isAllowed(trial: Trial, { name, hasDiskless }: { name: string; hasDiskless: boolean }): boolean {
+  return !hasDiskless || trial.has(`${name}-with-diskless`, 1)
+}
+
+function settingsOf(trial: Trial): Configs {
+  const drawn: { readonly [name: string]: readonly [number, ...number[]] } = {
+    'diskless.merge.interval.ms': [2000, 1000, 5000],
+    'diskless.upload.interval.ms': [250, 50],
+    'diskless.cache.bytes': [2 ** 30, 0],
+    'internal.remote.log.chapter.segments': [1000, 2, 3],
+    'remote.log.manager.task.interval.ms': [1000, 300],
+  }
+  return Object.fromEntries(Object.entries(drawn).map(([name, values]) => [name, `${trial.pick(name, values)}`]))
+}
+
+function topicPlanOf(
+  trial: Trial,
+  { name, isUnclean, has }: { name: string; isUnclean: boolean; has: HasFeature },
+): TopicPlan {
+  const random = trial.random(`plan of ${name}`)
+  const share = (from: number, to: number): number => Math.round(trial.faultsMs * (from + random.float() * (to - from)))
+  const mode = (['compact', 'compact', 'compact', 'retention', 'keep'] as const)[random.below(5)]!
+  // Compaction leaves few records, so it takes longer to fill some segments.
+  const [createdAfterMs, forMs] = [share(0.1, 0.6), mode === 'compact' ? share(0.7, 1) : share(0.1, 0.7)]
+  const isDiskless = has(`${name}/diskless`)
+  const isTieredLater = !isDiskless && !isUnclean && has(`${name}/tiered-later`)
+  const isReplicaAdded = has(`${name}/replica-added`, 4)
+  const segmentBytes = isDiskless ? trial.pick(`${name}/large-segments`, [2000, 50_000]) : 2000
+  return {
+    isDiskless,
+    createdAfterMs: !isTieredLater && has(`${name}/created-later`) ? createdAfterMs : 0,
+    untiered: isTieredLater ? { mode, forMs } : null,
+    replicationFactor: isReplicaAdded ? 2 : 3,
+    replicaAddedAfterMs: isReplicaAdded ? share(0.4, 0.9) : null,
+    retentionBytes: has(`${name}/retention`, 5) ? RETENTION_BYTES : null,
+    configs: {
+      ...(isUnclean ? UNCLEAN : CLEAN),
+      ...(isDiskless && { 'diskless.enable': 'true' }),
+      'internal.segment.bytes': `${segmentBytes}`,
+      'local.retention.bytes': `${trial.pick(`${name}/local-retention`, [3000, 1, RETENTION_BYTES, RETENTION_BYTES])}`,
+      'min.cleanable.dirty.ratio': '0.01',
+    },
+  }
+}

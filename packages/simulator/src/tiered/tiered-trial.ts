@@ -1,0 +1,151 @@
+/** One run of the tiered scenario: starts the cluster, lets faults and an operator act on it, and then runs the final checks. */
+import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
+import type { StateName } from '@ottla/broker/probes/probes.ts'
+import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { mistakeIn } from '../checkers/log-lines.ts'
+import { SimulatedCluster } from '../cluster.ts'
+import { FaultSchedule } from '../faults/fault-schedule.ts'
+import type { Trial } from '../search/trial.ts'
+import { Anomaly, FinalChecks } from './final-checks.ts'
+import { type Operation, Operator } from './operator.ts'
+import { tieredFaults } from './tiered-faults.ts'
+import { planOf, type TieredPlan } from './tiered-plan.ts'
+import { rackOf } from './topic-load.ts'
+
+/** Between two checks of the brokers' invariants and logs. */
+const STEP_MS = 250
+const OPERATION_PAUSE_MS_MAX = 2500
+const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
+const LATE_REQUEST_MS_MAX = 10_000
+/** The states that may trigger faults. Those of replication are far more frequent, and would crowd these out. */
+const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
+
+/** Resolves with the anomalies. */
+export async function runTieredTrial(trial: Trial): Promise<readonly string[]> {
+  const plan = planOf(trial)
+  const { brokers, settings, latencyMs, listPageLength, quirk } = plan
+  const brokerSettings = Array.from({ length: brokers }, (_, at) => ({ 'broker.rack': rackOf(at + 1) }))
+  const cluster = await SimulatedCluster.start({ seed: trial.seed, trial, brokers, settings, brokerSettings })
+  const { objects } = cluster
+  Object.assign(objects.latencyMs, latencyMs)
+  objects.segmentUploadMs = plan.segmentUploadMs
+  objects.pageLength = listPageLength
+  objects.lateMsMax = LATE_REQUEST_MS_MAX
+  objects.quirk = quirk
+  if (quirk !== null) trial.log(`the object store ${quirk}`)
+  const client = await cluster.client({ isSteady: true })
+  return await new TieredTrial({ cluster, trial, client, plan }).run()
+}
+
+interface TieredTrialOptions {
+  readonly cluster: SimulatedCluster
+  readonly trial: Trial
+  readonly client: Client
+  readonly plan: TieredPlan
+}
+
+class TieredTrial {
+  readonly #options: TieredTrialOptions
+  readonly #operator: Operator
+  /** The number of log lines that were read, by broker. */
+  readonly #linesRead = new Map<number, number>()
+  readonly #leaderEpochs = new Map<string, number>()
+  readonly #mistakes: string[] = []
+  #truncations = 0
+
+  constructor(options: TieredTrialOptions) {
+    this.#options = options
+    this.#operator = new Operator(options)
+  }
+
+  async run(): Promise<readonly string[]> {
+    const { cluster, client } = this.#options
+    const anomalies = await this.#watch(this.#act())
+    if (anomalies.length > 0) return anomalies
+    const { topics, deletedTopics } = this.#operator
+    const closing = Promise.all([...topics, ...deletedTopics].map((topic) => topic[Symbol.asyncDispose]()))
+    await cluster.time.until(closing.then(() => client[Symbol.asyncDispose]()))
+    await cluster[Symbol.asyncDispose]()
+    return []
+  }
+
+  async #act(): Promise<void> {
+    const { cluster, trial, plan } = this.#options
+    const operator = this.#operator
+    for (const topic of plan.topics) operator.schedule(topic)
+    const operations = operator.operations.filter(([name]) => plan.has(`operation:${name}`, 3))
+    const options = { ...this.#options, operator, operations }
+    const faults = new FaultSchedule({ cluster, trial, faults: (host) => tieredFaults(host, options) })
+    const trigger = cluster.probes!.onReached!
+    cluster.probes!.onReached = (state, id) => void (TRIGGERS.has(state) && trigger(state, id))
+    this.#scheduleOperations(operations)
+    await cluster.time.sleep(trial.faultsMs)
+    operator.stop()
+    faults.heal()
+    cluster.objects.segmentUploadMs = 0
+    // Lets faults that end asynchronously do so.
+    await cluster.time.sleep(1)
+    await new FinalChecks(options).run()
+  }
+
+  #scheduleOperations(operations: readonly Operation[]): void {
+    const { cluster, trial, plan } = this.#options
+    const times = trial.random('operation times')
+    const pauseMsMax = plan.has('frequent-operations', 8) ? FREQUENT_OPERATION_PAUSE_MS_MAX : OPERATION_PAUSE_MS_MAX
+    for (let number = 1, atMs = 0; atMs < trial.faultsMs && operations.length > 0; number++) {
+      atMs += times.below(pauseMsMax)
+      if (atMs >= trial.faultsMs || !trial.has(`at:operation-${number}`, 1)) continue
+      const random = trial.random(`operation ${number}`)
+      cluster.time.after(atMs, () => this.#operator.begin(operations[random.below(operations.length)]!, random))
+    }
+  }
+
+  /** Lets time pass until `acting` ends or an anomaly shows. Losses come first: they are what a user notices. */
+  async #watch(acting: Promise<void>): Promise<string[]> {
+    const { cluster, plan } = this.#options
+    const outcome: { isDone: boolean; error?: unknown } = { isDone: false }
+    void acting.catch((error) => Object.assign(outcome, { error })).then(() => Object.assign(outcome, { isDone: true }))
+    const seen = (): string[] => {
+      const { topics, deletedTopics } = this.#operator
+      const checked = plan.isUnclean ? [] : [...topics, ...deletedTopics]
+      return checked.flatMap(({ name, history }) => history.anomalies.map((anomaly) => `${anomaly} (${name})`))
+    }
+    while (!outcome.isDone && seen().length === 0) {
+      await cluster.time.run(STEP_MS)
+      this.#inspect()
+    }
+    const { error } = outcome
+    if (error !== undefined && !(error instanceof Anomaly)) throw error
+    return [...new Set([...(error === undefined ? [] : [error.message]), ...seen(), ...this.#mistakes])]
+  }
+
+  #inspect(): void {
+    const { cluster, trial } = this.#options
+    for (const id of cluster.ids) {
+      const { lines } = cluster.logger(id)
+      for (const line of lines.slice(this.#linesRead.get(id) ?? 0)) this.#readLine(id, line)
+      this.#linesRead.set(id, lines.length)
+      cluster.verify(id)
+    }
+    const truncations = trial.counts.get('manifest.truncated') ?? 0
+    if (truncations > this.#truncations) trial.log('a new leader has truncated a manifest')
+    this.#truncations = truncations
+    for (const topic of this.#operator.topics) {
+      const { name, state } = topic
+      topic.observeLocalStart()
+      if (this.#leaderEpochs.get(name) === state.leaderEpoch) continue
+      this.#leaderEpochs.set(name, state.leaderEpoch)
+      trial.log(`${name} has leader ${state.leader} in epoch ${state.leaderEpoch}, ISR ${state.isr}`)
+    }
+  }
+
+  #readLine(id: number, line: LogLine): void {
+    const mistake = mistakeIn(line)
+    if (mistake !== null) this.#mistakes.push(`mistake: broker ${id}: ${mistake}`)
+    const { error, ...fields } = line.fields
+    if (!/object/i.test(line.message) && line.level !== 'error') return
+    const cause = error instanceof Error ? ` ${error.message}` : ''
+    this.#options.trial.log(`broker ${id} logs: ${line.message} ${JSON.stringify(fields)}${cause}`)
+  }
+}
