@@ -120,6 +120,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   ],
   // Seeded faults in simulated time.
   simulation: [
+    { files: ['packages/simulator/src/search/scenarios'], cores: 2 },
+    { files: ['packages/simulator/src/main'] },
     { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
     { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
     { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },

@@ -27,7 +27,9 @@ import {
   PLACES,
   RACKS,
   SETTINGS,
+  STREAMED,
   STRICT,
+  TRANSACTED,
 } from './topics.ts'
 import { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { Reassignments } from './workloads/reassignments.ts'
@@ -36,6 +38,8 @@ import type { Workload } from './workloads/workload.ts'
 export interface ClusterRunOptions extends Repertoire {
   /** The names of the fault kinds from which a run chooses. Default: all. */
   readonly faults?: readonly string[]
+  /** See `FaultScheduleOptions`. */
+  readonly favored?: readonly string[]
   /** For tests of the checkers: a disk that lies about fsync. */
   readonly lie?: Lie
   /** For tests of the checkers: settings of all topics that break a guarantee. */
@@ -50,7 +54,7 @@ const STEP_MS = 20
 /** The longest time until brokers that are down at the end of the faults serve again. */
 const RESTART_MS_MAX = 8_000
 /** The longest pause between two bursts of a producer. */
-const PAUSES_MS_MAX = [600, 300, 150] as const
+const PAUSES_MS_MAX = [400, 200, 100] as const
 const FETCH_WAITS_MS = [2_000, 500, 5_000] as const
 /** A single broker restarts within milliseconds, so it can fail more often. */
 const ALONE_FAULT_PAUSE_MS_MAX = 300
@@ -87,7 +91,7 @@ class ClusterRun {
     this.#watch = new ClusterWatch(cluster, {
       events: this.#trial,
       log: this.#trial.log,
-      strictTopics: [STRICT, COMPACTED, BOUNDED],
+      strictTopics: [STRICT, COMPACTED, BOUNDED, STREAMED, TRANSACTED],
     })
     await this.#runFaults()
     // An anomaly that the watch has seen is enough, and a broken cluster may take long to come to rest.
@@ -135,6 +139,7 @@ class ClusterRun {
     const traffic = new ProduceAndRead({
       time,
       random: trial.random('traffic'),
+      onExposed: (place, offset) => this.#watch?.exposed(place, offset),
       pauseMsMax: trial.pick('dense-traffic', PAUSES_MS_MAX),
       fetchWaitMs: trial.pick('fetch-wait', FETCH_WAITS_MS),
     })
@@ -151,6 +156,7 @@ class ClusterRun {
     const faults = new FaultSchedule({
       cluster,
       trial: this.#trial,
+      favored: this.#options.favored ?? [],
       faults: (host) => this.#faultsOf(host, reassignments),
       ...(cluster.ids.length === 1 && { pauseMsMax: ALONE_FAULT_PAUSE_MS_MAX }),
     })

@@ -46,17 +46,28 @@ export const SINGLE_BROKER: ClusterRunOptions = {
   loadCounts: [0, 1, 2],
 }
 
+/** Faults that replace a leader or a coordinator. */
+const FAILOVERS = ['kill', 'power-loss', 'isolated-crash', 'isolation', 'replaced-unawares', 'leader-move']
+
 export const REPLICATION: ClusterRunOptions = {
   always: ['strict'],
-  loads: [
-    ...(['acks-1', 'bounded', 'write-caching', 'busy', 'minimums', 'recreated-topic', 'copied-log'] as const),
-    ...(['raised-factor', 'last-replica'] as const),
-  ],
+  loads: ['acks-1', 'write-caching', 'busy', 'minimums'],
   loadCounts: [0, 1, 1, 2],
+  favored: [
+    ...['isolated-crash', 'leaders-die-in-turn', 'brokers-die-one-by-one', 'power-loss-of-all', 'flapping-follower'],
+    ...['broker-partition', 'lost-client-responses', 'old-data'],
+  ],
 }
 
 export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('replication', { summary: 'acks, ISR changes, elections and truncation', ...REPLICATION }),
+  scenario('operations', {
+    summary: 'reassignments, recreated topics, copied logs, unclean elections and links',
+    always: ['strict'],
+    loads: ['recreated-topic', 'copied-log', 'raised-factor', 'last-replica', 'mirror'],
+    loadCounts: [1, 2],
+    favored: ['reassignment', 'leader-move', 'shutdown'],
+  }),
   scenario('journal', {
     summary: 'the journal under crashes and disk faults',
     hasJournal: true,
@@ -68,11 +79,13 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('retention', {
     summary: 'retention, DeleteRecords, compaction, and readers that stall',
     faultsMs: 12_000,
+    favored: ['shutdown', 'brokers-die-one-by-one', 'reassignment', 'slow-fsync'],
     loads: ['compacted', 'newest-values', 'bounded', 'expiring-records', 'stopped-readers'],
     loadCounts: [1, 1, 2],
   }),
   scenario('groups', {
     summary: 'classic, consumer and streams groups, and their offsets',
+    favored: FAILOVERS,
     loads: [
       'classic-group',
       'consumer-group',
@@ -85,17 +98,20 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('share-groups', {
     summary: 'the protocol of share groups',
+    favored: FAILOVERS,
     always: ['share-group'],
     loads: [],
     loadCounts: [0],
   }),
   scenario('transactions', {
     summary: 'transactional producers, and groups that copy records exactly once',
+    favored: FAILOVERS,
     loads: ['transactions', 'transaction-stream', 'copiers', 'late-copiers', 'unavailable-partition'],
     loadCounts: [1, 1, 2],
   }),
   scenario('diskless', {
     summary: 'diskless topics with ordinary and transactional producers',
+    favored: ['failing-object-store', 'object-store-outage', 'kill', 'lost-client-responses'],
     always: ['diskless'],
     loads: ['strict', 'acks-1', 'transactions'],
     loadCounts: [1],
@@ -106,7 +122,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     ...SINGLE_BROKER,
   }),
   scenario('mixed', {
-    summary: 'loads of all areas together, and links to another cluster',
+    summary: 'loads of all areas together, with any kinds of faults',
     loads: Object.keys(LOADS) as LoadName[],
     loadCounts: [2, 3, 4],
   }),

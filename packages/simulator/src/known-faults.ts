@@ -31,7 +31,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
   {
     name: 'unclean-election-undeletes',
     summary: 'an unclean election prefers a replica with deleted records to an empty one that is up to date',
-    focus: 'replication',
+    focus: 'operations',
     features: ['deletion-before-unclean-election'],
     anomaly: /^deletion undone: after an unclean election/,
   },

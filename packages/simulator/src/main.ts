@@ -1,6 +1,7 @@
 /** `npm run fuzz`. Exits with 1 if a run fails or a target of `--plant` or `--known` is missed, and with 2 for wrong arguments. */
 import { availableParallelism } from 'node:os'
 import { systemRandom } from '@ottla/base/random.ts'
+import { REGRESSIONS_PATH } from '@ottla/base/seeds.ts'
 import { PLANTED_BUGS } from './planted/bugs.ts'
 import { type Arguments, parseArguments, USAGE, UsageError } from './search/arguments.ts'
 import type { Case } from './search/case.ts'
@@ -13,6 +14,8 @@ import { Worker } from './search/worker.ts'
 
 /** fast-check takes seeds of 32 bits, and a search adds to the first one. */
 const FIRST_SEED_MAX = 2 ** 30
+/** The default focus of `--seed`. */
+const MIXED = 'mixed'
 const SCENARIO_NAMES = SCENARIOS.map(({ name }) => name)
 
 try {
@@ -36,10 +39,10 @@ async function main(args: Arguments): Promise<boolean> {
     throw new UsageError('--plant and --known need scenarios as --focus')
   }
   if (args.seed !== undefined) {
-    if (focuses?.length !== 1 || focuses[0] === MODELS)
-      throw new UsageError('--seed needs one scenario or test file as --focus')
+    const [focus = MIXED, ...others] = focuses ?? targets[0]?.focuses ?? []
+    if (others.length > 0 || focus === MODELS) throw new UsageError('--seed needs one scenario or test file as --focus')
     if (targets.length > 1) throw new UsageError('--seed takes at most one planted bug or known fault')
-    return await replay({ ...common, ...targets[0]?.common, focus: focuses[0]!, seed: args.seed })
+    return await replay({ ...common, ...targets[0]?.common, focus, seed: args.seed })
   }
   const options = {
     common,
@@ -50,7 +53,12 @@ async function main(args: Arguments): Promise<boolean> {
     print: console.log,
   }
   if (targets.length > 0) return await hunt(targets, { ...options, focuses })
-  return await fuzz({ ...args, ...options, focuses: focuses ?? [...SCENARIO_NAMES, MODELS] })
+  return await fuzz({
+    ...args,
+    ...options,
+    focuses: focuses ?? [...SCENARIO_NAMES, MODELS],
+    regressionsPath: REGRESSIONS_PATH,
+  })
 }
 
 function focusesOf(name: string): readonly string[] {

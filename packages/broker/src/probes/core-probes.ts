@@ -10,6 +10,7 @@ export const CORE_PROBES = {
     'partition.leading',
     'partition.following',
     'partition.log-failed',
+    'leader.first-append',
     'isr.expansion-proposed',
     'isr.shrink-proposed',
     'follower.appended',
@@ -33,6 +34,7 @@ export const CORE_PROBES = {
   ],
   branches: [
     'controller.commit-outcome-unknown',
+    'isr.request-delayed',
     'isr.response-lost',
     'isr.no-lag-allowed',
     'leader.not-enough-replicas',

@@ -11,6 +11,7 @@ export const EVENTS = [
   'client pause',
   'cut',
   'isolation',
+  'isolated crash',
   'one-way cut',
   'slow way',
   'lost answers',

@@ -29,6 +29,12 @@ export class InSyncSets {
     this.#anomalies = anomalies
   }
 
+  /** A client has got the record at this offset, or its acknowledgement. Only a committed record may be exposed in this way. */
+  exposed({ topicId, index }: Pick<Replica['partition'], 'topicId' | 'index'>, offset: number): void {
+    const key = `${topicId} ${index}`
+    this.#committed.set(key, Math.max(this.#committed.get(key) ?? 0, offset + 1))
+  }
+
   /** Compares the replicas of running brokers with the in-sync sets in the store. */
   look(replicas: readonly Replica[], { topicsById }: Pick<MetadataImage, 'topicsById'>): void {
     for (const { partition } of replicas) {

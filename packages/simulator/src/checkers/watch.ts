@@ -6,6 +6,7 @@ import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/br
 import type { Partition } from '@ottla/broker/partition/partition.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
+import type { Place } from '../workloads/workload.ts'
 import type { Events } from './events.ts'
 import { InSyncSets, type Replica } from './in-sync.ts'
 import { Invariants } from './invariants.ts'
@@ -98,6 +99,12 @@ export class ClusterWatch {
     }
     this.#inSync.look(strict, this.#image)
     this.#life.look(calmSinceMs, nowMs)
+  }
+
+  /** See `InSyncSets.exposed`. */
+  exposed({ topic, partition: index }: Place, offset: number): void {
+    if (!this.#strictTopics.includes(topic)) return
+    this.#inSync.exposed({ topicId: this.#image.topicsByName.get(topic)!.id, index }, offset)
   }
 
   /** The last look, at everything. */

@@ -15,11 +15,16 @@ export interface FaultScheduleOptions {
   readonly trial: Trial
   /** The kinds from which the run chooses. */
   readonly faults: (host: FaultHost) => readonly Fault[]
+  /** The names of kinds that matter most for the scenario. Every run has one or two of them. */
+  readonly favored?: readonly string[]
   /** The longest pause between two faults at random times. Default: drawn from the seed. */
   readonly pauseMsMax?: number
 }
 
 const KINDS = [2, 3, 3, 4, 5] as const
+const FAVORED_KINDS = [1, 2] as const
+/** No fault begins while so many steps of others are pending. Some faults need a cluster that has recovered from the last one. */
+const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
 /** Half of the faults are short. */
 const SHORT_MS_MAX = [100, 400, 800] as const
@@ -40,6 +45,7 @@ export class FaultSchedule {
   readonly #faults: readonly Fault[]
   readonly #times: Random
   readonly #pauseMsMax: number
+  readonly #pendingMax: number
   readonly #shortMsMax: number
   readonly #longMsMax: number
   /** What is still to be done for faults that have begun. */
@@ -54,7 +60,7 @@ export class FaultSchedule {
   #calmSinceMs: number | null = null
 
   /** Begins the faults. */
-  constructor({ cluster, trial, faults, pauseMsMax }: FaultScheduleOptions) {
+  constructor({ cluster, trial, faults, favored = [], pauseMsMax }: FaultScheduleOptions) {
     this.#cluster = cluster
     this.#trial = trial
     this.#times = trial.random('fault times')
@@ -63,7 +69,12 @@ export class FaultSchedule {
     this.#shortMsMax = this.#pick(SHORT_MS_MAX)
     this.#longMsMax = this.#pick(LONG_MS_MAX)
     const kinds = new Map(faults(this.#host()).map((fault) => [`fault:${fault[0]}`, fault]))
-    this.#faults = trial.some([...kinds.keys()], this.#pick(KINDS)).map((name) => kinds.get(name)!)
+    const preferred = favored.map((name) => `fault:${name}`).filter((name) => kinds.has(name))
+    const chosen = trial.some(preferred, this.#pick(FAVORED_KINDS))
+    const others = [...kinds.keys()].filter((name) => !chosen.includes(name))
+    chosen.push(...trial.some(others, this.#pick(KINDS) - chosen.length))
+    this.#faults = chosen.map((name) => kinds.get(name)!)
+    this.#pendingMax = this.#pick(PENDING_MAX)
     cluster.onFailed = (id) => this.#restart(id)
     cluster.probes!.isBuggifying = true
     cluster.probes!.onReached = (state, id) => this.#trigger(state, id)
@@ -116,7 +127,7 @@ export class FaultSchedule {
     const id = this.#cluster.ids[this.#times.below(this.#cluster.ids.length)]!
     this.#cluster.time.after(this.#times.below(this.#pauseMsMax), () => {
       if (this.#isHealed) return
-      this.#begin(id, `random-${++this.#begun}`)
+      this.#begin(id, { name: `random-${++this.#begun}` })
       this.#beginAtRandomTime()
     })
   }
@@ -137,14 +148,15 @@ export class FaultSchedule {
     const delayMs = random.float() * TRIGGER_DELAYS_MS_MAX[random.below(TRIGGER_DELAYS_MS_MAX.length)]!
     time.after(delayMs, () => {
       if (this.#isHealed) return
-      this.#trial.log(`broker ${brokerId} reached ${state} ${delayMs.toFixed(1)} ms ago`)
-      this.#begin(id, occurrence)
+      this.#begin(id, { name: occurrence, cause: `broker ${brokerId} reached ${state} ${delayMs.toFixed(1)} ms ago` })
     })
   }
 
   /** Each fault is a feature of the trial, so that shrinking can remove it. */
-  #begin(id: number, name: string): void {
-    if (this.#faults.length === 0 || !this.#trial.has(`at:${name}`, 1)) return
+  #begin(id: number, { name, cause }: { name: string; cause?: string }): void {
+    if (this.#faults.length === 0 || this.#pending.size >= this.#pendingMax) return
+    if (!this.#trial.has(`at:${name}`, 1)) return
+    if (cause !== undefined) this.#trial.log(cause)
     this.#random = this.#trial.random(`fault ${name}`)
     this.#pick(this.#faults)[1](id)
   }

@@ -47,6 +47,7 @@ export class JointFaults {
     return [
       ['power-loss-of-all', (id) => this.#powerOfAll(id)],
       ['log-dirs-change', () => this.#changeDirectories()],
+      ['isolated-crash', (id) => this.#crashIsolated(id)],
       ['flapping-follower', () => this.#comesAndGoes()],
       ['leaders-die-in-turn', (id) => this.#leadersDieInTurn(id)],
       ['brokers-die-one-by-one', (id) => this.#dieOneByOne(id)],
@@ -62,6 +63,25 @@ export class JointFaults {
     // The brokers start one after another, or all at once.
     if (random.below(2) === 0) for (const one of cluster.ids) later(() => this.#host.start(one))
     else later(() => cluster.ids.forEach((one) => void this.#host.start(one)))
+  }
+
+  /** The broker appends records that no follower gets, and then dies. */
+  #crashIsolated(id: number): void {
+    const { cluster, events, random, log, after, later, start } = this.#host
+    const links = cluster.ids
+      .filter((other) => other !== id)
+      .map((other) => [`broker-${id}`, `broker-${other}`] as const)
+    for (const link of links) cluster.network.cut(...link)
+    events.count('isolated crash')
+    log(`broker ${id} is cut off from the other brokers, and will die`)
+    after(random.below(BEHIND_MS_MAX), () => {
+      if (cluster.isRunning(id)) this.#processes.end(id, { power: random.below(2) === 0 })
+      for (const link of links) {
+        cluster.network.reset(...link)
+        cluster.network.heal(...link)
+      }
+      later(() => start(id))
+    })
   }
 
   /**

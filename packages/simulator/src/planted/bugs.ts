@@ -477,7 +477,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/partition/upkeep/log-cleaner.ts',
-        from: 'if (partition.areAllInSync) return nowMs - IMAGE_AGE_MS_MAX',
+        from: 'if (partition.image.replicas.length === 1) return nowMs',
         to: 'return nowMs',
       },
       {
@@ -489,7 +489,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'copied-log-keeps-later-epochs',
-    focus: 'replication',
+    focus: 'operations',
     what: 'A log that was copied from another cluster has later leader epochs than its partition gets: replicas stay different',
     edits: [
       {
@@ -562,7 +562,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removed-replica-stays-in-sync',
-    focus: 'replication',
+    focus: 'operations',
     what: 'A replica that a reassignment has removed stays in the in-sync set',
     edits: [
       {
@@ -586,7 +586,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'new-replicas-count-at-once',
-    focus: 'replication',
+    focus: 'operations',
     what: 'A topic that gets more replicas takes no records before they have copied everything',
     edits: [
       {
@@ -611,7 +611,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'first-live-replica-leads',
-    focus: 'replication',
+    focus: 'operations',
     what: 'KIP-966: an unclean election takes the first live replica, whatever it has',
     edits: [
       {

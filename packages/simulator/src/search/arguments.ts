@@ -11,10 +11,11 @@ Searches for faults with new seeds, in the simulator and in all model and proper
   --seeds N       at most so many runs of each focus
   --from SEED     the first seed (default: a random one)
   --faults-ms N   simulated time with faults (default: that of the scenario)
+  --brokers 1|3   only clusters of this size
   --first         stop at the first failure
   --dry-run       neither shrink failures nor add them to regression-seeds.jsonl
   --coverage      print all counts, and all pairs of states that never met
-  --seed SEED     replay one run of one focus, with its transcript
+  --seed SEED     replay one run of one focus (default: mixed), with its transcript
   --without A,B   features that are off
   --plant BUG,…   look for planted bugs, or "all", and report the CPU time for each
   --known NAME,…  look for known faults, or "all", and report the CPU time for each
@@ -38,10 +39,15 @@ export function parseArguments(args: readonly string[]) {
   }
   const list = (name: 'focus' | 'without' | 'plant' | 'known'): string[] | undefined =>
     values[name]?.flatMap((text) => text.split(',')).map((item) => item.trim())
+  const { brokers } = values
+  if (brokers !== undefined && brokers !== '1' && brokers !== '3') throw new UsageError('--brokers must be 1 or 3')
+  if (brokers === '1' && values.focus !== undefined) throw new UsageError('--brokers 1 means --focus single-broker')
+  const focus = brokers === '1' ? ['single-broker'] : list('focus')
+  const without = brokers === '3' ? [...(list('without') ?? []), 'fourth-broker'] : list('without')
   return {
     ...{ minutes: number('minutes'), jobs: number('jobs'), seeds: number('seeds'), from: number('from') },
     ...{ faultsMs: number('faults-ms'), seed: number('seed') },
-    ...{ focus: list('focus'), without: list('without'), plant: list('plant'), known: list('known') },
+    ...{ focus, without, plant: list('plant'), known: list('known') },
     ...{ isFirst: values.first, isDryRun: values['dry-run'], showsCoverage: values.coverage },
     ...{ isList: values.list, isHelp: values.help },
   }
@@ -53,7 +59,7 @@ function valuesOf(args: readonly string[]) {
   const flag = { type: 'boolean', default: false } as const
   const options = {
     ...{ minutes: text, jobs: text, seeds: text, from: text, 'faults-ms': text, seed: text },
-    ...{ focus: texts, without: texts, plant: texts, known: texts },
+    ...{ brokers: text, focus: texts, without: texts, plant: texts, known: texts },
     ...{ first: flag, 'dry-run': flag, coverage: flag, list: flag, help: flag },
   }
   try {

@@ -1,6 +1,6 @@
 /** The search for new faults: reports and shrinks each failure, adds it to the list that `npm test` runs, and sums up the coverage. */
-import { appendFileSync } from 'node:fs'
-import { REGRESSIONS_PATH, regressions } from '@ottla/base/seeds.ts'
+import { appendFileSync, readFileSync } from 'node:fs'
+import { regressions } from '@ottla/base/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
 import { isTestFile, kindOf, type Result, replayCommand } from './case.ts'
 import { Coverage } from './coverage.ts'
@@ -13,6 +13,8 @@ export interface FuzzOptions extends Omit<SearchOptions, 'coverage' | 'onFailure
   readonly isFirst: boolean
   readonly isDryRun: boolean
   readonly showsCoverage: boolean
+  /** The list to which failures are added. */
+  readonly regressionsPath: string
   readonly print: (line: string) => void
 }
 
@@ -37,7 +39,7 @@ export async function fuzz(options: FuzzOptions): Promise<boolean> {
     const isShrinkable = !isTestFile(focus) && failed.features.length > 0
     const smallest = isShrinkable ? await shrink(failed, (one) => worker.run(one)) : failed
     print(describe(smallest))
-    record(smallest)
+    record(smallest, options.regressionsPath)
     return !isFirst
   }
   print(`Searching ${options.focuses.join(', ')} from seed ${options.from} with ${options.jobs} processes`)
@@ -56,9 +58,11 @@ function describe({ case: one, transcript, anomalies, features }: Result): strin
   ].join('\n')
 }
 
-function record({ case: one, anomalies }: Result): void {
-  if (regressions().some(({ focus, seed }) => focus === one.focus && seed === one.seed)) return
-  appendFileSync(REGRESSIONS_PATH, `${JSON.stringify({ ...one, anomaly: kindOf({ anomalies }) })}\n`)
+function record({ case: one, anomalies }: Result, path: string): void {
+  const text = readFileSync(path, 'utf8')
+  if (regressions(text).some(({ focus, seed }) => focus === one.focus && seed === one.seed)) return
+  const lineBreak = text === '' || text.endsWith('\n') ? '' : '\n'
+  appendFileSync(path, `${lineBreak}${JSON.stringify({ ...one, anomaly: kindOf({ anomalies }) })}\n`)
 }
 
 function* summaryOf(coverage: Coverage, { focuses, showsCoverage }: FuzzOptions): Generator<string> {

@@ -20,10 +20,12 @@ export interface HuntOptions extends Pick<SearchOptions, 'from' | 'durationMs' |
   readonly print: (line: string) => void
 }
 
+/** A process also crashes if an edit does not fit the source any more. */
+const NO_CRASH = /^(?!crash:)/
 const ANOMALY_CHARACTERS_MAX = 110
 
 export function plantedTargets(): Target[] {
-  return PLANTED_BUGS.map(({ name, focus }) => ({ name, focuses: [focus], common: { plant: name }, anomaly: /./ }))
+  return PLANTED_BUGS.map(({ name, focus }) => ({ name, focuses: [focus], common: { plant: name }, anomaly: NO_CRASH }))
 }
 
 export function knownTargets(): Target[] {

@@ -80,6 +80,8 @@ export interface ProduceAndReadOptions {
   readonly pauseMsMax: number
   /** What readers let a broker wait for something new. */
   readonly fetchWaitMs: number
+  /** A record was acknowledged with acks=all, or was read. */
+  readonly onExposed?: (place: Place, offset: number) => void
 }
 
 export class ProduceAndRead {
@@ -180,6 +182,7 @@ export class ProduceAndRead {
       .then(
         (metadata) => {
           sent.offset = metadata.offset
+          if (acks === 'all') this.#options.onExposed?.(place, metadata.offset!)
           sent.ackedMs = this.#time.monotonicMs()
         },
         (error: Error) => {
@@ -227,6 +230,7 @@ export class ProduceAndRead {
       let left = leavesOff && this.#random.below(LEAVES_OFF_ONE_IN) === 0 ? 1 : Infinity
       for (const record of batch.records()) {
         reading.records.push(seenOf(record))
+        this.#options.onExposed?.(reading, record.offset)
         if (--left > 0) continue
         // The consumer's own position is behind the batch, and the next one is not there yet.
         reading.position = () => record.offset + 1

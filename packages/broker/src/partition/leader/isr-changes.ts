@@ -48,6 +48,8 @@ const WAITING_MAX = 100_000
 /** Partitions in one request. A commit holds at most 127 partitions documents, each with some tens of partitions. */
 const REQUEST_PARTITIONS_MAX = 5000
 const RETRY_MS = 100
+/** Long enough for a follower to restart. */
+const BUGGIFY_DELAY_MS = 1_000
 
 export class IsrChanges {
   readonly #options: IsrChangesOptions
@@ -83,6 +85,7 @@ export class IsrChanges {
     const partitions = asked.map(({ topicId, index, leaderEpoch, proposal, isRepeated }) => {
       return { topicId, index, leaderEpoch, partitionEpoch: proposal.partitionEpoch, isr: proposal.isr, isRepeated }
     })
+    if (probes?.buggify('isr.request-delayed')) await timers.sleep(BUGGIFY_DELAY_MS)
     const response = await controller
       .alterPartitions({ brokerId, brokerEpoch: session.epoch, partitions })
       .catch((error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }))

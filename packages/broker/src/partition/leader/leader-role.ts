@@ -266,6 +266,7 @@ export class LeaderRole {
     const baseOffset = unlessFailing(() => log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs }))
     // A full segment or a long turn makes the log use the disk at once, and that may fail.
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
+    if (baseOffset === this.#term.epochStartOffset) this.#cluster.probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.#guards.begun(producerId, batchProducerEpoch(batch, at))
     return { kind: 'appended', baseOffset, logAppendTimeMs, whenSafe: this.#whenSafe(request, baseOffset) }
   }

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { SimulatedCluster } from '../cluster.ts'
+import { Trial } from '../search/trial.ts'
+import type { Fault, FaultHost } from './fault.ts'
+import { FaultSchedule } from './fault-schedule.ts'
+
+const STATE = 'follower.truncating'
+const KINDS = Array.from({ length: 20 }, (_, index) => `kind-${index}`)
+
+/** Broker 2 reaches a state once a second. Faults at random times are rarer than the run is long. */
+async function run(seed: number) {
+  const trial = new Trial({ seed, faultsMs: 0 })
+  await using cluster = await SimulatedCluster.start({ seed, trial })
+  const { time } = cluster
+  const begun: { kind: string; id: number; afterMs: number }[] = []
+  let [reachedMs, active] = [0, 0]
+  const faults = (host: FaultHost): Fault[] =>
+    KINDS.map((kind) => [
+      kind,
+      (id) => {
+        begun.push({ kind, id, afterMs: time.monotonicMs() - reachedMs })
+        active++
+        host.after(60_000, () => active--)
+      },
+    ])
+  const schedule = new FaultSchedule({ cluster, trial, faults, pauseMsMax: 2 ** 32 })
+  const probes = cluster.probes!.of(2, () => true)
+  for (let second = 0; second < 30; second++) {
+    reachedMs = time.monotonicMs()
+    probes.reach(STATE)
+    await time.run(1_000)
+  }
+  assert.equal(schedule.calmSinceMs, null)
+  schedule.heal()
+  assert.deepEqual([active, schedule.calmSinceMs], [0, time.monotonicMs()])
+  return { begun, isTrigger: trial.features.has(`after:${STATE}`) }
+}
+
+test('in some runs a state triggers a few kinds of faults within milliseconds, mostly at its broker', async () => {
+  const runs = []
+  for (let seed = 1; seed <= 8; seed++) runs.push(await run(seed))
+  assert.deepEqual(new Set(runs.map(({ isTrigger }) => isTrigger)), new Set([true, false]))
+  for (const { begun, isTrigger } of runs) {
+    assert.equal(begun.length > 0, isTrigger)
+    assert.ok(begun.every(({ afterMs }) => afterMs <= 12))
+    assert.ok(new Set(begun.map(({ kind }) => kind)).size <= 5)
+    assert.ok(2 * begun.filter(({ id }) => id === 2).length >= begun.length)
+  }
+})

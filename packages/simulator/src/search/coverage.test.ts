@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { ClusterProbes } from '../cluster-probes.ts'
+import { bareResult } from './case.ts'
+import { Coverage } from './coverage.ts'
+import { Trial } from './trial.ts'
+
+const [LEADING, TRUNCATING, LOADING, ELECTED] = [
+  'partition.leading',
+  'follower.truncating',
+  'coordinator.loading',
+  'controller.elected',
+] as const
+
+test('states form a pair if one live broker reaches both in quick succession; others are reported', () => {
+  const [trial, time] = [new Trial({ seed: 1, faultsMs: 0 }), new FakeTime()]
+  const probes = new ClusterProbes(trial, time)
+  const [one, other, killed] = [probes.of(1, () => true), probes.of(2, () => true), probes.of(3, () => false)]
+  one.reach(TRUNCATING)
+  other.reach(LOADING)
+  killed.reach(ELECTED)
+  time.advance(100)
+  one.reach(LEADING)
+  time.advance(1_000)
+  one.reach(LOADING)
+
+  const coverage = new Coverage([LEADING, TRUNCATING, LOADING, ELECTED])
+  const observed = { counts: Object.fromEntries(trial.counts), pairs: [...trial.pairs] }
+  coverage.add({ ...bareResult({ focus: 'a', seed: 1 }, { anomalies: [], cpuMs: 5 }), ...observed })
+  assert.deepEqual(coverage.neverReached([LEADING, ELECTED, 'crash']), [ELECTED, 'crash'])
+  assert.deepEqual(coverage.pairs, { met: 1, neverMet: [`${LOADING} + ${TRUNCATING}`, `${LOADING} + ${LEADING}`] })
+})
+
+test('rare branches are taken only while there are faults, and only in some runs', () => {
+  const taken = (seed: number, isBuggifying: boolean): boolean => {
+    const probes = Object.assign(new ClusterProbes(new Trial({ seed, faultsMs: 0 }), new FakeTime()), { isBuggifying })
+    const port = probes.of(1, () => true)
+    return Array.from({ length: 200 }, () => port.buggify('isr.response-lost')).includes(true)
+  }
+  const seeds = Array.from({ length: 30 }, (_, seed) => seed)
+  assert.deepEqual(new Set(seeds.map((seed) => taken(seed, true))), new Set([true, false]))
+  assert.deepEqual(new Set(seeds.map((seed) => taken(seed, false))), new Set([false]))
+})

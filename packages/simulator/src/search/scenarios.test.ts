@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict'
+import { availableParallelism } from 'node:os'
+import { after, test } from 'node:test'
+import { regressions } from '@ottla/base/seeds.ts'
+import { PROBE_TABLES } from '../cluster-probes.ts'
+import { PLANTED_BUGS } from '../planted/bugs.ts'
+import { type Case, isTestFile, type Result, replayCommand } from './case.ts'
+import { modelFiles } from './model-files.ts'
+import { SCENARIOS } from './scenarios.ts'
+import { Worker } from './worker.ts'
+
+/** Of each scenario. */
+const SEEDS = 12
+const WORKERS_MAX = 4
+
+const workers = Array.from({ length: Math.min(WORKERS_MAX, availableParallelism()) }, () => new Worker())
+after(() => {
+  for (const worker of workers) worker[Symbol.dispose]()
+})
+
+async function assertNoAnomaly(cases: readonly Case[]): Promise<void> {
+  const waiting = [...cases]
+  const results: Result[] = []
+  const work = async (worker: Worker): Promise<void> => {
+    for (let one = waiting.shift(); one !== undefined; one = waiting.shift()) results.push(await worker.run(one))
+  }
+  await Promise.all(workers.map(work))
+  const failures = results.flatMap(({ case: one, anomalies }) =>
+    anomalies.slice(0, 1).map((text) => `${text}\n${replayCommand(one)}`),
+  )
+  assert.deepEqual(failures, [])
+}
+
+for (const { name: focus } of SCENARIOS) {
+  test(`${focus}: the fixed seeds, and those that have failed once, find no anomaly`, async () => {
+    const fixed = Array.from({ length: SEEDS }, (_, index) => ({ focus, seed: index + 1 }))
+    await assertNoAnomaly([...fixed, ...regressions().filter((one) => one.focus === focus)])
+  })
+}
+
+test('a case gives the same run in a new process as in one that has run other cases', async () => {
+  using fresh = new Worker()
+  for (const { name: focus } of SCENARIOS) {
+    const run = async (worker: Worker) => ({ ...(await worker.run({ focus, seed: 1 }, { isReplay: true })), cpuMs: 0 })
+    const [first, second] = await Promise.all([run(fresh), run(workers[0]!)])
+    assert.ok(first.transcript.length > 0)
+    assert.deepEqual(first, second)
+  }
+})
+
+test('each listed seed, planted bug and known fault names a scenario or a test file that exists', () => {
+  const names = SCENARIOS.map(({ name }) => name)
+  const files = [...modelFiles(), 'packages/base/src/seeds.test.ts']
+  const naming = [...regressions(), ...PLANTED_BUGS, ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
+  const stale = naming.filter(
+    ({ focus }) => focus !== undefined && !(isTestFile(focus) ? files : names).includes(focus),
+  )
+  assert.deepEqual(stale, [])
+})
+
+test('a scenario expects each probed state and branch, so that the search reports those that it never reaches', () => {
+  const expected = new Set(SCENARIOS.flatMap(({ expected }) => expected))
+  const probes = PROBE_TABLES.flatMap(({ states, branches }) => [...states, ...branches])
+  assert.deepEqual(
+    probes.filter((name) => !expected.has(name)),
+    [],
+  )
+})

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Trial } from './trial.ts'
+
+const NAMES = ['a', 'b', 'c', 'd', 'e', 'f']
+const SEEDS = Array.from({ length: 300 }, (_, seed) => seed)
+
+function choices(seed: number, without: readonly string[] = []) {
+  const trial = new Trial({ seed, faultsMs: 0, without })
+  const made = { has: trial.has('has', 3), pick: trial.pick('pick', [1, 2, 1]), some: trial.some(NAMES, 2) }
+  return { ...made, features: [...trial.features] }
+}
+
+test('a feature is on in its share of runs, and only a value other than the plain one is a feature', () => {
+  const all = SEEDS.map((seed) => choices(seed))
+  const count = all.filter(({ has }) => has).length
+  assert.ok(count > 70 && count < 130, `${count} of 300`)
+  assert.deepEqual(new Set(all.flatMap(({ some }) => some)), new Set(NAMES))
+  for (const { has, pick, some, features } of all) {
+    assert.deepEqual(features, [...(has ? ['has'] : []), ...(pick === 2 ? ['pick'] : []), ...some])
+  }
+})
+
+test('switching a feature off changes no other choice', () => {
+  for (const seed of SEEDS) {
+    const { has, some } = choices(seed)
+    const { features: _, ...without } = choices(seed, ['pick', 'a'])
+    assert.deepEqual(without, { has, pick: 1, some: some.filter((name) => name !== 'a') })
+  }
+})
+
+test('one seed chooses differently in two scenarios', () => {
+  const [one, other] = ['one', 'other'].map((scenario) =>
+    new Trial({ seed: 1, faultsMs: 0, scenario }).random('x').float(),
+  )
+  assert.notEqual(one, other)
+})

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { SessionStore, StoreTrouble } from './session-store.ts'
+
+const TTL_MS = 1_000
+
+async function leased() {
+  const [time, store, trouble] = [new FakeTime(), new MemoryStore(), new StoreTrouble()]
+  const session = new SessionStore({ store, timers: time, trouble })
+  const lease = await session.lease(TTL_MS)
+  await session.commit({ ifRevision: [], puts: [{ key: 'session', value: '' }], deletes: [], lease })
+  const after = async (ms: number) => {
+    await time.run(ms)
+    return { isLive: lease.isLive(), hasKey: (await store.read('session')).entries.length > 0 }
+  }
+  return { session, trouble, lease, after }
+}
+
+test('while the store is down a lease ends in its process, and its key stays for a time to live after the outage', async () => {
+  const { session, trouble, lease, after } = await leased()
+  trouble.isDown = true
+  assert.deepEqual(await after(10 * TTL_MS), { isLive: false, hasKey: true })
+  await lease.release()
+  trouble.isDown = false
+  assert.deepEqual(await session.commit({ ifRevision: [], puts: [], deletes: [], lease }), { type: 'conflict' })
+  assert.deepEqual(await after(TTL_MS - 1), { isLive: false, hasKey: true })
+  assert.deepEqual(await after(1), { isLive: false, hasKey: false })
+})
+
+test('a lease survives a short outage', async () => {
+  const { trouble, after } = await leased()
+  trouble.isDown = true
+  await after(TTL_MS / 2)
+  trouble.isDown = false
+  assert.deepEqual(await after(10 * TTL_MS), { isLive: true, hasKey: true })
+})
+
+test('the lease of a process that is cut off ends there before it ends in the store', async () => {
+  const { session, after } = await leased()
+  session.interrupt('cut')
+  assert.deepEqual(await after(TTL_MS - 1), { isLive: false, hasKey: true })
+  assert.deepEqual(await after(1), { isLive: false, hasKey: false })
+})
