@@ -33,7 +33,7 @@ import {
 } from './topics.ts'
 import { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { Reassignments } from './workloads/reassignments.ts'
-import type { Workload } from './workloads/workload.ts'
+import type { Place, Workload } from './workloads/workload.ts'
 
 export interface ClusterRunOptions extends Repertoire {
   /** The names of the fault kinds from which a run chooses. Default: all. */
@@ -136,17 +136,18 @@ class ClusterRun {
     const configs = { ...cast.topicConfigs, ...this.#options.topicConfigs }
     const how = { names, brokers, areDiskless: cast.disklessMergeMs !== null, areAlone: cast.hasLonePartitions }
     if (names.size > 0) await time.until(createTopics(first, newTopics(configs, how)))
+    const onExposed = (place: Place, offset: number): void => this.#watch?.exposed(place, offset)
     const traffic = new ProduceAndRead({
       time,
       random: trial.random('traffic'),
-      onExposed: (place, offset) => this.#watch?.exposed(place, offset),
+      onExposed,
       pauseMsMax: trial.pick('dense-traffic', PAUSES_MS_MAX),
       fetchWaitMs: trial.pick('fetch-wait', FETCH_WAITS_MS),
     })
     const places = PLACES.filter(({ topic }) => names.has(topic))
     const rest = new Rest(cluster, traffic, places)
     const calmSinceMs = (): number | null => this.#faults?.calmSinceMs ?? null
-    return stageOf({ trial, cast, cluster, rest, traffic, first, second, steady, calmSinceMs })
+    return stageOf({ trial, cast, cluster, rest, traffic, first, second, steady, calmSinceMs, onExposed })
   }
 
   async #runFaults(): Promise<void> {

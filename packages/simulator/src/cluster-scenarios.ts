@@ -105,7 +105,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('transactions', {
     summary: 'transactional producers, and groups that copy records exactly once',
-    favored: FAILOVERS,
+    favored: [...FAILOVERS, 'broker-partition'],
     loads: ['transactions', 'transaction-stream', 'copiers', 'late-copiers', 'unavailable-partition'],
     loadCounts: [1, 1, 2],
   }),

@@ -20,6 +20,8 @@ export interface StageParts {
   readonly steady: Client
   /** Since when no fault is active and every broker serves; null if that is not so. */
   readonly calmSinceMs: () => number | null
+  /** Reports that a record was acknowledged with acks=all, or was read. */
+  readonly onExposed: (place: Place, offset: number) => void
 }
 
 export type Stage = ReturnType<typeof stageOf>

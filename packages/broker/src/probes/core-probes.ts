@@ -35,7 +35,7 @@ export const CORE_PROBES = {
   branches: [
     'controller.commit-outcome-unknown',
     'isr.request-delayed',
-    'isr.response-lost',
+    'isr.request-timed-out',
     'isr.no-lag-allowed',
     'leader.not-enough-replicas',
     'follower.response-dropped',

@@ -32,6 +32,8 @@ export class JointFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
+  /** A second flapping follower would heal the links of the first. */
+  #isFlapping = false
   #isHealed = false
 
   constructor(host: FaultHost, { processes, stores }: { processes: ProcessFaults; stores: StoreFaults }) {
@@ -134,8 +136,9 @@ export class JointFaults {
    * leader's requests to the controller about it arrive late, when they are no longer true (KIP-497, KIP-903).
    */
   #comesAndGoes(): void {
-    const roles = this.#roles()
+    const roles = this.#isFlapping ? null : this.#roles()
     if (roles === null) return
+    this.#isFlapping = true
     const { cluster, events, random, log, after } = this.#host
     const { network } = cluster
     const [broker, leader, controller] = hostsOf(roles)
@@ -159,7 +162,10 @@ export class JointFaults {
       atMs += random.below(STEP_MS_MAX)
       after(atMs, step)
     }
-    after(atMs, () => network.heal(leader, controller))
+    after(atMs, () => {
+      network.heal(leader, controller)
+      this.#isFlapping = false
+    })
     events.count('comes and goes')
     log(`${broker} comes and goes, and what ${leader} asks of ${controller} is late`)
   }

@@ -13,6 +13,8 @@ const AGE_MS_MAX = 2_000
 export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
+  /** A second copy would replace the first before that is old. */
+  #isAging = false
 
   constructor(host: FaultHost, processes: ProcessFaults) {
     this.#host = host
@@ -25,13 +27,15 @@ export class OldDataFaults {
 
   #begin(id: number): void {
     const { cluster, random, after } = this.#host
-    if (cluster.serving(id) === null) return
+    if (cluster.serving(id) === null || this.#isAging) return
     const hasTwo = cluster.secondDirectory(id) !== 'none'
     const old = hasTwo && random.below(2) === 0 ? this.#directoryAway(id) : this.#copied(id)
     if (old === null) return
-    after(AGE_MS_MIN + random.below(AGE_MS_MAX), () =>
-      restartChanged(this.#host, Object.assign(old, { id, processes: this.#processes })),
-    )
+    this.#isAging = true
+    after(AGE_MS_MIN + random.below(AGE_MS_MAX), () => {
+      this.#isAging = false
+      restartChanged(this.#host, Object.assign(old, { id, processes: this.#processes }))
+    })
   }
 
   /** While the broker runs, or between two of its processes. */

@@ -64,11 +64,10 @@ export class ProcessFaults {
     this.#host.log(`broker ${id} gets an empty disk`)
   }
 
-  /** Stops the broker in an orderly way and starts it at once, sometimes with an empty disk. */
+  /** Stops the broker in an orderly way and starts it at once, with an empty disk if the cluster can lose it. */
   restart(id: number): void {
-    const { random } = this.#host
     this.stop(id, () => {
-      if (random.below(2) === 0 && this.isSpare(id)) this.replaceDisk(id)
+      if (this.isSpare(id)) this.replaceDisk(id)
       this.#host.start(id)
     })
   }

@@ -36,7 +36,7 @@ test('rare branches are taken only while there are faults, and only in some runs
   const taken = (seed: number, isBuggifying: boolean): boolean => {
     const probes = Object.assign(new ClusterProbes(new Trial({ seed, faultsMs: 0 }), new FakeTime()), { isBuggifying })
     const port = probes.of(1, () => true)
-    return Array.from({ length: 200 }, () => port.buggify('isr.response-lost')).includes(true)
+    return Array.from({ length: 200 }, () => port.buggify('isr.request-timed-out')).includes(true)
   }
   const seeds = Array.from({ length: 30 }, (_, seed) => seed)
   assert.deepEqual(new Set(seeds.map((seed) => taken(seed, true))), new Set([true, false]))

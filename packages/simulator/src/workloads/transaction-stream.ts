@@ -23,6 +23,8 @@ export interface TransactionStreamOptions {
   readonly places: readonly Place[]
   /** Of readers with `read_committed`. Null if the topic may lose records: then transactions only must not hang. */
   readonly readings: readonly Reading[] | null
+  /** A record was acknowledged. */
+  readonly onExposed: (place: Place, offset: number) => void
   /** Called when all brokers have stopped. */
   readonly committed: (place: Place) => CommittedLog
 }
@@ -82,7 +84,7 @@ export class TransactionStream implements Workload {
   }
 
   async #transact(producer: Producer, transactionalId: string): Promise<void> {
-    const { trial, time, places } = this.#options
+    const { trial, time, places, onExposed } = this.#options
     const [random, { signal }] = [this.#random, this.#calm]
     const recorded = this.#history.begin(transactionalId)
     try {
@@ -91,7 +93,8 @@ export class TransactionStream implements Workload {
           const { topic, partition } = places[random.below(places.length)]!
           const value = `${transactionalId} ${recorded.number}.${left}`
           recorded.records.push({ topic, partition, value })
-          await transaction.send(topic, { partition, value })
+          const { offset } = await transaction.send(topic, { partition, value })
+          onExposed({ topic, partition }, offset!)
           if (left > 1) await pause(time, random.below(trial.pick('stream-pace', WORK_MS_MAX)), signal)
         }
         if (random.below(ABORTED_ONE_IN) === 0) throw new Error('The application aborts')

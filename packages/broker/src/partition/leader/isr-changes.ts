@@ -48,8 +48,8 @@ const WAITING_MAX = 100_000
 /** Partitions in one request. A commit holds at most 127 partitions documents, each with some tens of partitions. */
 const REQUEST_PARTITIONS_MAX = 5000
 const RETRY_MS = 100
-/** Long enough for a follower to restart. */
-const BUGGIFY_DELAY_MS = 1_000
+/** Long enough for a follower to restart, or to leave the ISR again. */
+const BUGGIFY_DELAY_MS = 2_000
 
 export class IsrChanges {
   readonly #options: IsrChangesOptions
@@ -80,16 +80,23 @@ export class IsrChanges {
     this.#isAsking = false
   }
 
+  readonly #send: ControllerClient['alterPartitions'] = async (request) => {
+    const { controller, timers, probes } = this.#options
+    if (probes?.buggify('isr.request-delayed')) await timers.sleep(BUGGIFY_DELAY_MS)
+    if (!probes?.buggify('isr.request-timed-out')) return await controller.alterPartitions(request)
+    // A request that has timed out may still take effect.
+    timers.after(BUGGIFY_DELAY_MS, () => void controller.alterPartitions(request).catch(() => undefined))
+    throw new ProtocolError('REQUEST_TIMED_OUT')
+  }
+
   async #askFor(asked: readonly WaitingIsr[]): Promise<void> {
-    const { brokerId, session, controller, timers, logger, probes } = this.#options
+    const { brokerId, session, timers, logger } = this.#options
     const partitions = asked.map(({ topicId, index, leaderEpoch, proposal, isRepeated }) => {
       return { topicId, index, leaderEpoch, partitionEpoch: proposal.partitionEpoch, isr: proposal.isr, isRepeated }
     })
-    if (probes?.buggify('isr.request-delayed')) await timers.sleep(BUGGIFY_DELAY_MS)
-    const response = await controller
-      .alterPartitions({ brokerId, brokerEpoch: session.epoch, partitions })
-      .catch((error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }))
-    const outcome = probes?.buggify('isr.response-lost') ? new ProtocolError('REQUEST_TIMED_OUT') : response
+    const outcome = await this.#send({ brokerId, brokerEpoch: session.epoch, partitions }).catch(
+      (error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }),
+    )
     const undecided = asked.filter((one, i) => {
       const answer = outcome instanceof ProtocolError ? outcome.error : outcome[i]
       // The replica was restarted or is fenced, so the set stayed as it was.
