@@ -89,6 +89,13 @@ export const KNOWN_QUEUE_FAULTS: readonly KnownFault[] = [
     anomaly: /^expired:/,
   },
   {
+    name: 'lag-misses-unconfirmed-write',
+    summary:
+      'Jobs that were finished by a write without a reply stay in the lag until the next write of their partition',
+    features: ['buggify:share-write-reply-lost'],
+    anomaly: /^stalled: .* and 0 due ones/,
+  },
+  {
     name: 'library-lag-counts-finished-jobs',
     summary: 'listGroupOffsets counts the finished jobs after an unfinished one as lag',
     features: [EXPOSING.libraryLag],

@@ -11,7 +11,8 @@ export const QUEUE_SCENARIO: Scenario = {
   faultsMs: 6_000,
   expected: [
     ...SHARE_PROBES.states,
-    ...SHARE_PROBES.branches,
+    // The known fault `lag-misses-unconfirmed-write` switches this branch off.
+    ...SHARE_PROBES.branches.filter((name) => name !== 'share-write-reply-lost'),
     ...['job accepted', 'job released', 'job rejected', 'job killed', 'jobs committed', 'jobs aborted'],
     ...[
       'worker stopped',
