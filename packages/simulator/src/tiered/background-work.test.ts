@@ -22,7 +22,8 @@ function kindOf(changes: Partial<PartitionView>): string | undefined {
 test('reports each kind of unfinished work', () => {
   assert.equal(kindOf({}), undefined)
   assert.equal(kindOf({ leader: { ...LEADER, highWatermark: 24 } }), 'stuck')
-  assert.equal(kindOf({ segments: [FIRST] }), 'not uploaded')
+  assert.equal(kindOf({ segments: [FIRST] }), 'lost')
+  assert.equal(kindOf({ segments: [FIRST], leader: { ...LEADER, baseOffsets: [10, 20] } }), 'not uploaded')
   assert.equal(kindOf({ isDiskless: true }), 'not merged')
   assert.equal(kindOf({ leader: { ...LEADER, logStartOffset: 10 } }), 'not deleted')
   assert.equal(kindOf({ followers: [{ ...LEADER, baseOffsets: [0, 10, 20] }] }), 'not deleted')

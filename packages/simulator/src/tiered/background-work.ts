@@ -30,6 +30,8 @@ export function unfinishedWork(view: PartitionView): string | null {
   const { logStartOffset, logEndOffset, highWatermark } = leader
   if (highWatermark < logEndOffset) return `stuck: the high watermark stays at ${highWatermark} of ${logEndOffset}`
   const copiedTo = Math.max(segments.at(-1)?.endOffset ?? 0, logStartOffset)
+  const localStart = leader.baseOffsets[0]!
+  if (copiedTo < localStart) return `lost: no tier has the offsets from ${copiedTo} to ${localStart}`
   const dueTo = isDiskless ? logEndOffset : leader.baseOffsets.at(-1)!
   if (copiedTo < dueTo) {
     return `${isDiskless ? 'not merged' : 'not uploaded'}: the bucket has the records below ${copiedTo} of ${dueTo}`

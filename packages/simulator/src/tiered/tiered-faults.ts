@@ -55,11 +55,12 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
   ]
   const isOn = ([name]: Fault): boolean => isAllowed(trial, { name, hasDiskless: plan.hasDiskless })
   const disasters = disastersOf(host, options).filter(isOn)
-  // Each occurs at least once, and early enough to have consequences.
+  // Each occurs at least once, early enough to have consequences. Most need records in the bucket first.
   for (const [name, begin] of disasters) {
     const random = trial.random(`first ${name}`)
     const id = host.cluster.ids[random.below(plan.brokers)]!
-    host.after(random.float() * trial.faultsMs * (name === 'replaced-process' ? 0.2 : 0.7), () => begin(id))
+    const share = name === 'replaced-process' ? 0.2 * random.float() : 0.2 + 0.5 * random.float()
+    host.after(share * trial.faultsMs, () => begin(id))
   }
   return [...offered.filter(isOn), ...disasters]
 }

@@ -106,7 +106,7 @@ function topicPlanOf(
   const share = (from: number, to: number): number => Math.round(trial.faultsMs * (from + random.float() * (to - from)))
   const mode = (['compact', 'compact', 'compact', 'retention', 'keep'] as const)[random.below(5)]!
   // Compaction leaves few records, so it takes longer to fill some segments.
-  const [createdAfterMs, forMs] = [share(0.1, 0.6), mode === 'compact' ? share(0.7, 1) : share(0.1, 0.7)]
+  const [createdAfterMs, forMs] = [share(0.1, 0.6), mode === 'compact' ? share(0.9, 1) : share(0.1, 0.7)]
   const isDiskless = has(`${name}/diskless`)
   const isTieredLater = !isDiskless && !isUnclean && has(`${name}/tiered-later`)
   const isReplicaAdded = has(`${name}/replica-added`, 4)
@@ -116,7 +116,7 @@ function topicPlanOf(
     createdAfterMs: !isTieredLater && has(`${name}/created-later`) ? createdAfterMs : 0,
     untiered: isTieredLater ? { mode, forMs } : null,
     replicationFactor: isReplicaAdded ? 2 : 3,
-    replicaAddedAfterMs: isReplicaAdded ? share(0.4, 0.9) : null,
+    replicaAddedAfterMs: isReplicaAdded ? share(isTieredLater ? 0.7 : 0.2, 0.9) : null,
     retentionBytes: has(`${name}/retention`, 5) ? RETENTION_BYTES : null,
     configs: {
       ...(isUnclean ? UNCLEAN : CLEAN),

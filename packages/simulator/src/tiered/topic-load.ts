@@ -16,8 +16,8 @@ const VALUE_BYTES_MIN = 100
 const VALUE_BYTES_MAX = 1000
 /** Twice what a record takes in a log: retention estimates the size of a part of a segment. */
 const RETAINED_BYTES_MAX = 2400
-/** The producer of a compacted topic alternates between inserts and updates of one key, after so many records on average. */
-const BURST_RECORDS = 6
+/** The producer of a compacted topic alternates between inserts and updates of one key. These are the average lengths. */
+const BURST_RECORDS = { inserts: 2, updates: 7 }
 
 export interface TopicLoadOptions {
   readonly cluster: SimulatedCluster
@@ -132,7 +132,8 @@ export class TopicLoad {
   }
 
   #sharesKey(): boolean {
-    if (this.#random.below(BURST_RECORDS) === 0) this.#isUpdating = !this.#isUpdating
+    const length = this.#isUpdating ? BURST_RECORDS.updates : BURST_RECORDS.inserts
+    if (this.#random.below(length) === 0) this.#isUpdating = !this.#isUpdating
     return this.#isUpdating && this.untiered === 'compact' && this.#options.trial.has('compaction-before-tiering', 1)
   }
 
