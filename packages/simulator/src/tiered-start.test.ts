@@ -145,3 +145,19 @@ test('a leader that has missed a deletion starts where the bucket does once its 
   assert.equal(w.held(2).log.logStartOffset, 9)
   assert.equal(w.held(2).logStartOffset, 5)
 })
+
+test('a new leader that is still reading the manifest when tiering is disabled logs no error', async () => {
+  const configs = { 'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2' }
+  await using w = await tieredWorld({ replicas: [1, 2], configs })
+  const { cluster, client } = w
+  await w.put(3)
+  cluster.objects.latencyMs.get = 8000
+  await cluster.stopBroker(1)
+  await cluster.time.run(1500)
+  const values = { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }
+  const changes = Object.entries(values).map(([name, value]) => ({ name, operation: 'set', value }) as const)
+  await cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+  await cluster.time.run(10_000)
+  const errors = cluster.logger(2).lines.filter(({ level }) => level === 'error')
+  assert.deepEqual(errors, [])
+})

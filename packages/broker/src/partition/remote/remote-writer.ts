@@ -69,6 +69,8 @@ export class RemoteWriter {
     let full: unknown = null
     try {
       await this.#remote.segments()
+      // Tiering may have been disabled meanwhile.
+      if (partition.rules.remote === null) return null
       this.rollInTime()
       waitMs = await this.#copy(leaderEpoch)
     } catch (error) {
