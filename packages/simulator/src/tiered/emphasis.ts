@@ -17,7 +17,11 @@ interface Emphasis {
 const DISRUPTIVE = ['diskless', 'unclean-elections', 'store-quirk', 'disasters', 'always-slow-list', 'retention']
 const DISRUPTIVE_OPERATIONS = ['operation:topic-replaced', 'operation:reassignment', 'operation:delete-records']
 const EMPHASES: { readonly [name: string]: Emphasis } = {
-  'new diskless topics': { always: ['diskless', 'created-later'], never: ['unclean-elections'] },
+  'new diskless topics': {
+    always: ['diskless', 'created-later', 'large-segments'],
+    often: ['always-slow-get', 'always-slow-list'],
+    never: ['unclean-elections'],
+  },
   'damaged and restored data': {
     always: [],
     often: ['disaster:restored-backup', 'disaster:manifest-rollback', 'disaster:lost-manifest', 'disaster:lost-object'],

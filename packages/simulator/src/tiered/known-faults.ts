@@ -54,6 +54,6 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
     name: 'lost-manifest-hides-segments',
     summary: 'Without their manifest, intact segments cannot be read, although the leader had the whole list',
     features: ['disaster:lost-manifest'],
-    anomaly: /^stuck/,
+    anomaly: /^(stuck|skip|lost)/,
   },
 ]

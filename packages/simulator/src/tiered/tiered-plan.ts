@@ -110,7 +110,7 @@ function topicPlanOf(
   const isDiskless = has(`${name}/diskless`)
   const isTieredLater = !isDiskless && !isUnclean && has(`${name}/tiered-later`)
   const isReplicaAdded = has(`${name}/replica-added`, 4)
-  const segmentBytes = isDiskless ? trial.pick(`${name}/large-segments`, [2000, 50_000]) : 2000
+  const segmentBytes = isDiskless && has(`${name}/large-segments`) ? 50_000 : 2000
   return {
     isDiskless,
     createdAfterMs: !isTieredLater && has(`${name}/created-later`) ? createdAfterMs : 0,
