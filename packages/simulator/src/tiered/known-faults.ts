@@ -22,8 +22,8 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
   },
   {
     name: 'upload-outlives-tiering',
-    summary: 'An upload that ends after tiering was disabled makes all earlier segments count as uploaded later',
-    features: ['tiering-disabled-during-upload'],
+    summary: 'An upload or a cleanup that outlives a switch of tiering changes the new manifest, and records are lost',
+    features: ['tiering-switched-during-background-work'],
     anomaly: /^(skip|lost|stuck: a consumer)/,
   },
   {

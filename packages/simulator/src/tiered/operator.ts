@@ -211,15 +211,21 @@ export class Operator {
     topic.untiered = mode
     topic.wasTieringDisabled = true
     this.deletions++
-    const isDrained = !trial.has('tiering-disabled-during-upload', 1)
+    const isDrained = !trial.has('tiering-switched-during-background-work', 1)
     if (isDrained) {
       await this.#retry(() => this.#configure(topic.name, { ...COPY_DISABLED, 'cleanup.policy': 'delete' }))
       await cluster.time.sleep(DRAIN_MS)
     }
     await this.#enableTieringAfter(topic, async () => {
       await this.#configure(topic.name, { ...disabled, ...(isDrained && COPY_ENABLED) })
-      await cluster.time.sleep(forMs)
+      await (isDrained ? this.#awaitCleanup() : cluster.time.sleep(forMs))
     })
+  }
+
+  /** Faults can delay the deletion of a topic's objects for any time, so this waits for their end first. */
+  async #awaitCleanup(): Promise<void> {
+    await this.#retry(async () => this.#isStopped)
+    await this.#options.cluster.time.sleep(2 * DRAIN_MS)
   }
 
   /** Without tiering, the partition starts where the local log of its leader does. */
