@@ -27,6 +27,8 @@ export function queuePlan(trial: Trial, spansMax = Infinity) {
     areScaled: trial.has('workers:scaling', 4),
     areKilled: trial.has('workers:kills', 4),
     stopAtLastDelivery: trial.has(EXPOSING.stopsAtLastDelivery, 1),
+    // The locks of a lost host keep jobs unfinished for long, as a delay does.
+    loseHosts: scaledSpansMax === null || trial.has(EXPOSING.delaysAtSpanBound),
   }
   return { jobs, handlers, topics, workers, group: groupOf(trial, topics.hasNewTopic) }
 }

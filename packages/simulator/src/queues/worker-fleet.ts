@@ -104,6 +104,8 @@ export class WorkerFleet {
 
   #kill(): void {
     const live = this.#live
-    if (live.length > 0) live[this.#random.below(live.length)]!.kill({ isHostLost: this.#random.below(2) === 0 })
+    if (live.length === 0) return
+    const worker = live[this.#random.below(live.length)]!
+    worker.kill({ isHostLost: this.#random.below(2) === 0 && this.#context.plan.workers.loseHosts })
   }
 }
