@@ -30,6 +30,8 @@ export interface Cast {
   readonly farBroker: number | null
   /** Whether the partitions of transactions have one replica each, so that one can be unavailable while others are not. */
   readonly hasLonePartitions: boolean
+  /** Whether one broker leads everything at first, as after a rolling restart. */
+  readonly hasOneLeader: boolean
   /** Brokers with two log directories. */
   readonly twoDirectories: readonly number[]
   /** `diskless.merge.interval.ms` of a run with diskless topics; null if it has none. */
@@ -45,6 +47,7 @@ export interface Cast {
 
 const FOURTH_BROKER_ONE_IN = 4
 const FAR_ONE_IN = 4
+const ONE_LEADER_ONE_IN = 3
 const LONE_ONE_IN = 4
 const SMALL_INDEXES_ONE_IN = 2
 const SMALL_FETCHES_ONE_IN = 3
@@ -76,6 +79,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
     losesDisks: minInSyncReplicas > 1 && !hasLonePartitions && ![...loads].some((name) => LOADS[name].needsAllDisks),
     farBroker: hasFarBroker ? 1 + trial.random('far broker').below(3) : null,
     hasLonePartitions,
+    hasOneLeader: brokers > 1 && trial.has('one-leader', ONE_LEADER_ONE_IN),
     twoDirectories: trial.pick('two-directories', [[], ids.slice(1), ids]),
     disklessMergeMs: loads.has('diskless') ? trial.pick('early-merges', DISKLESS_MERGES_MS) : null,
     hasJournal: journalsOf(trial, repertoire),

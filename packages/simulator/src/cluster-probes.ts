@@ -18,7 +18,7 @@ const PAIR_MS = 250
 /** The share of runs in which a branch is enabled. */
 const BRANCH_ONE_IN = 3
 /** How often an enabled branch is taken. */
-const TAKEN_ONE_IN = [2, 8, 32] as const
+const TAKEN_ONE_IN = [2, 4, 16] as const
 
 export class ClusterProbes {
   /** Rare branches are taken only while there are faults, so that the cluster can come to rest. */

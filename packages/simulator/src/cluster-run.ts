@@ -10,7 +10,7 @@ import { ClusterWatch } from './checkers/watch.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { clusterFaults } from './faults/cluster-faults.ts'
 import type { Fault, FaultHost } from './faults/fault.ts'
-import { FaultSchedule } from './faults/fault-schedule.ts'
+import { FaultSchedule, type FaultScheduleOptions } from './faults/fault-schedule.ts'
 import { finalChecks, finalLog } from './final-checks.ts'
 import { LOADS } from './loads.ts'
 import { paceOf } from './pace.ts'
@@ -23,6 +23,7 @@ import {
   COMPACTED,
   DISKLESS_PLACES,
   disklessSettings,
+  ledByFirst,
   newTopics,
   PLACES,
   RACKS,
@@ -35,11 +36,9 @@ import { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { Reassignments } from './workloads/reassignments.ts'
 import type { Place, Workload } from './workloads/workload.ts'
 
-export interface ClusterRunOptions extends Repertoire {
+export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions, 'favored' | 'area'> {
   /** The names of the fault kinds from which a run chooses. Default: all. */
   readonly faults?: readonly string[]
-  /** See `FaultScheduleOptions`. */
-  readonly favored?: readonly string[]
   /** For tests of the checkers: a disk that lies about fsync. */
   readonly lie?: Lie
   /** For tests of the checkers: settings of all topics that break a guarantee. */
@@ -135,7 +134,8 @@ class ClusterRun {
     const steady = await cluster.client({ isSteady: true })
     const configs = { ...cast.topicConfigs, ...this.#options.topicConfigs }
     const how = { names, brokers, areDiskless: cast.disklessMergeMs !== null, areAlone: cast.hasLonePartitions }
-    if (names.size > 0) await time.until(createTopics(first, newTopics(configs, how)))
+    const topics = newTopics(configs, how)
+    if (topics.length > 0) await time.until(createTopics(first, cast.hasOneLeader ? ledByFirst(topics) : topics))
     const onExposed = (place: Place, offset: number): void => this.#watch?.exposed(place, offset)
     const traffic = new ProduceAndRead({
       time,
@@ -158,6 +158,7 @@ class ClusterRun {
       cluster,
       trial: this.#trial,
       favored: this.#options.favored ?? [],
+      area: this.#options.area,
       faults: (host) => this.#faultsOf(host, reassignments),
       ...(cluster.ids.length === 1 && { pauseMsMax: ALONE_FAULT_PAUSE_MS_MAX }),
     })

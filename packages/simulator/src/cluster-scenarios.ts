@@ -8,25 +8,19 @@ import type { Scenario } from './search/scenario.ts'
 
 const FAULTS_MS = 6_000
 const EXPECTED = [...EVENTS, ...CORE_PROBES.states, ...CORE_PROBES.branches]
+const CRASHES = ['power-loss', 'power-loss-of-all', 'kill', 'shutdown', 'brokers-die-one-by-one', 'leaders-die-in-turn']
 const DISK_FAULTS = [
-  ...[
-    'power-loss',
-    'power-loss-of-all',
-    'kill',
-    'shutdown',
-    'brokers-die-one-by-one',
-    'leaders-die-in-turn',
-    'reassignment',
-  ],
-  ...['slow-fsync', 'full-disk', 'io-error', 'lost-disk', 'old-data', 'log-dirs-change', 'memory-pressure'],
-  ...[
-    'unreadable-journal',
-    'unreadable-log-file',
-    'flipped-journal-bit',
-    'flipped-log-bit',
-    'lost-journal-file',
-    'lost-log-file',
-  ],
+  'slow-fsync',
+  'full-disk',
+  'lost-disk',
+  'old-data',
+  'log-dirs-change',
+  'reassignment',
+  'memory-pressure',
+]
+const FILE_FAULTS = [
+  ...['io-error', 'unreadable-journal', 'unreadable-log-file', 'flipped-journal-bit', 'flipped-log-bit'],
+  ...['lost-journal-file', 'lost-log-file', 'lost-index'],
 ]
 
 export const SINGLE_BROKER: ClusterRunOptions = {
@@ -71,7 +65,9 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('journal', {
     summary: 'the journal under crashes and disk faults',
     hasJournal: true,
-    faults: DISK_FAULTS,
+    faults: [...CRASHES, ...DISK_FAULTS, ...FILE_FAULTS],
+    favored: FILE_FAULTS,
+    area: /^(journal|broker|follower)\./,
     always: ['strict'],
     loads: ['acks-1', 'bounded', 'compacted', 'recreated-topic'],
     loadCounts: [0, 1],
@@ -79,12 +75,14 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('retention', {
     summary: 'retention, DeleteRecords, compaction, and readers that stall',
     faultsMs: 12_000,
+    area: /^(cleaner|follower)\./,
     favored: ['shutdown', 'brokers-die-one-by-one', 'reassignment', 'slow-fsync'],
     loads: ['compacted', 'newest-values', 'bounded', 'expiring-records', 'stopped-readers'],
     loadCounts: [1, 1, 2],
   }),
   scenario('groups', {
     summary: 'classic, consumer and streams groups, and their offsets',
+    area: /^coordinator\./,
     favored: FAILOVERS,
     loads: [
       'classic-group',
@@ -98,6 +96,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('share-groups', {
     summary: 'the protocol of share groups',
+    area: /^share/,
     favored: FAILOVERS,
     always: ['share-group'],
     loads: [],
@@ -106,8 +105,10 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   scenario('transactions', {
     summary: 'transactional producers, and groups that copy records exactly once',
     favored: [...FAILOVERS, 'broker-partition'],
-    loads: ['transactions', 'transaction-stream', 'copiers', 'late-copiers', 'unavailable-partition'],
-    loadCounts: [1, 1, 2],
+    area: /^(transaction|coordinator)\./,
+    always: ['transaction-stream'],
+    loads: ['transactions', 'copiers', 'late-copiers', 'unavailable-partition'],
+    loadCounts: [0, 1, 1, 2],
   }),
   scenario('diskless', {
     summary: 'diskless topics with ordinary and transactional producers',

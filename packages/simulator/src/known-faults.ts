@@ -9,7 +9,7 @@ export const KNOWN_FAULTS: readonly KnownFault[] = [
     summary:
       'a coordinator without a session forgets a transaction that began without a record: its commit misses a partition',
     focus: 'transactions',
-    features: ['buggify:coordinator.abandoned'],
+    features: ['buggify:coordinator.no-active-machine'],
     anomaly: /^(torn|lost|hanging|stuck: .* last stable offset)/,
   },
   {

@@ -1,4 +1,5 @@
 /** The topics of a seed run, by the promises that hold for their records, and the settings of its brokers. */
+import { TRANSACTION_TOPIC } from '@ottla/broker/coordinator/transaction/transaction-coordinator.ts'
 import type { NewTopic } from '@ottla/client/admin.ts'
 import { RETENTION_MS, SEGMENT_BYTES } from './workloads/expiring-records.ts'
 import { DELETE_RETENTION_MS } from './workloads/newest-values.ts'
@@ -23,7 +24,7 @@ export const LARGE = 'large'
 export const CACHED = 'cached'
 /** Gets records only in transactions. */
 export const TRANSACTED = 'transacted'
-/** Gets the transactions of one producer without a pause between them. */
+/** Gets the transactions of producers that make no pause between them. */
 export const STREAMED = 'streamed'
 /** The same with `write.caching`. */
 export const STREAMED_CACHED = 'streamed-cached'
@@ -150,6 +151,15 @@ export function newTopics(
       ...(areDiskless && DISKLESS_TOPICS.has(topic.name) ? DISKLESS_CONFIGS : {}),
       ...(brokers.length > 1 ? {} : { 'min.insync.replicas': '1' }),
     },
+  }))
+}
+
+/** The same topics and that of the transaction coordinator, with broker 1 as the leader of all partitions that it has. */
+export function ledByFirst(topics: readonly NewTopic[]): NewTopic[] {
+  const coordinator = { name: TRANSACTION_TOPIC, assignments: [[1, 2, 3]], configs: { 'cleanup.policy': 'compact' } }
+  return [...topics, coordinator].map((topic) => ({
+    ...topic,
+    assignments: topic.assignments!.map((ids) => ids.toSorted()),
   }))
 }
 

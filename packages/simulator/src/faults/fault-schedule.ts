@@ -17,6 +17,8 @@ export interface FaultScheduleOptions {
   readonly faults: (host: FaultHost) => readonly Fault[]
   /** The names of kinds that matter most for the scenario. Every run has one or two of them. */
   readonly favored?: readonly string[]
+  /** Matches the states of the scenario's area. They are triggers more often than others. */
+  readonly area?: RegExp | undefined
   /** The longest pause between two faults at random times. Default: drawn from the seed. */
   readonly pauseMsMax?: number
 }
@@ -26,12 +28,17 @@ const FAVORED_KINDS = [1, 2] as const
 /** No fault begins while so many steps of others are pending. Some faults need a cluster that has recovered from the last one. */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/** Half of the faults are short. */
+/** The share of faults that last long. A cluster that is unavailable for most of a run does little that could go wrong. */
+const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
 /** Most of these exceed the session timeout of brokers. */
 const LONG_MS_MAX = [2_000, 5_000, 9_000] as const
 /** The share of states that trigger faults in a run. */
 const TRIGGER_ONE_IN = 4
+const TRIGGER_IN_AREA_ONE_IN = 3
+const TRIGGER_OUTSIDE_AREA_ONE_IN = 12
+/** Most runs write some data before their first fault. */
+const QUIET_MS = [0, 300, 300, 600] as const
 const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
 /** The share of triggered faults that begin at a random broker. */
 const ELSEWHERE_ONE_IN = 4
@@ -45,22 +52,24 @@ export class FaultSchedule {
   readonly #faults: readonly Fault[]
   readonly #times: Random
   readonly #pauseMsMax: number
+  readonly #area: RegExp | undefined
   readonly #pendingMax: number
   readonly #shortMsMax: number
   readonly #longMsMax: number
+  readonly #longOneIn: number
   /** What is still to be done for faults that have begun. */
   readonly #pending = new Map<Timer, () => void>()
   readonly #atTheEnd: (() => void)[] = []
   /** From when each state may trigger a fault; never, if it is no trigger in this run. */
   readonly #armedMs = new Map<StateName, number>()
-  #allArmedMs = 0
+  #allArmedMs: number
   #random: Random
   #begun = 0
   #isHealed = false
   #calmSinceMs: number | null = null
 
   /** Begins the faults. */
-  constructor({ cluster, trial, faults, favored = [], pauseMsMax }: FaultScheduleOptions) {
+  constructor({ cluster, trial, faults, favored = [], area, pauseMsMax }: FaultScheduleOptions) {
     this.#cluster = cluster
     this.#trial = trial
     this.#times = trial.random('fault times')
@@ -68,17 +77,21 @@ export class FaultSchedule {
     this.#pauseMsMax = pauseMsMax ?? this.#pick(PAUSES_MS_MAX)
     this.#shortMsMax = this.#pick(SHORT_MS_MAX)
     this.#longMsMax = this.#pick(LONG_MS_MAX)
+    this.#longOneIn = this.#pick(LONG_ONE_IN)
     const kinds = new Map(faults(this.#host()).map((fault) => [`fault:${fault[0]}`, fault]))
     const preferred = favored.map((name) => `fault:${name}`).filter((name) => kinds.has(name))
     const chosen = trial.some(preferred, this.#pick(FAVORED_KINDS))
     const others = [...kinds.keys()].filter((name) => !chosen.includes(name))
     chosen.push(...trial.some(others, this.#pick(KINDS) - chosen.length))
     this.#faults = chosen.map((name) => kinds.get(name)!)
+    this.#area = area
     this.#pendingMax = this.#pick(PENDING_MAX)
     cluster.onFailed = (id) => this.#restart(id)
     cluster.probes!.isBuggifying = true
     cluster.probes!.onReached = (state, id) => this.#trigger(state, id)
-    this.#beginAtRandomTime()
+    const quietMs = this.#pick(QUIET_MS)
+    this.#allArmedMs = cluster.time.monotonicMs() + quietMs
+    cluster.time.after(quietMs, () => this.#beginAtRandomTime())
   }
 
   /** Since when no fault is active and every broker serves, as far as calls of this getter have observed; null if that is not so now. */
@@ -115,7 +128,8 @@ export class FaultSchedule {
       log: this.#trial.log,
       start: (id) => this.#start(id),
       later: (act, msMax = this.#longMsMax) => {
-        return this.#after(1 + this.#random.below(this.#pick([Math.min(this.#shortMsMax, msMax), msMax])), act)
+        const isLong = this.#random.below(this.#longOneIn) === 0
+        return this.#after(1 + this.#random.below(isLong ? msMax : Math.min(this.#shortMsMax, msMax)), act)
       },
       after: (delayMs, act) => this.#after(delayMs, act),
       atTheEnd: (act) => void this.#atTheEnd.push(act),
@@ -136,8 +150,7 @@ export class FaultSchedule {
     const { time, ids } = this.#cluster
     const nowMs = time.monotonicMs()
     if (nowMs < this.#allArmedMs) return
-    if (!this.#armedMs.has(state))
-      this.#armedMs.set(state, this.#trial.has(`after:${state}`, TRIGGER_ONE_IN) ? 0 : Infinity)
+    if (!this.#armedMs.has(state)) this.#armedMs.set(state, this.#isTrigger(state) ? 0 : Infinity)
     if (nowMs < this.#armedMs.get(state)!) return
     const occurrence = `${state}-${this.#trial.counts.get(state)}`
     const random = this.#trial.random(`trigger ${occurrence}`)
@@ -150,6 +163,11 @@ export class FaultSchedule {
       if (this.#isHealed) return
       this.#begin(id, { name: occurrence, cause: `broker ${brokerId} reached ${state} ${delayMs.toFixed(1)} ms ago` })
     })
+  }
+
+  #isTrigger(state: StateName): boolean {
+    const oneIn = this.#area?.test(state) ? TRIGGER_IN_AREA_ONE_IN : TRIGGER_OUTSIDE_AREA_ONE_IN
+    return this.#trial.has(`after:${state}`, this.#area === undefined ? TRIGGER_ONE_IN : oneIn)
   }
 
   /** Each fault is a feature of the trial, so that shrinking can remove it. */

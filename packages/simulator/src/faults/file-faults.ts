@@ -62,8 +62,9 @@ export class FileFaults {
     const change = (): void => {
       const file = this.#choose(id, paths)
       if (file === null) return
-      // The end of a journal file consists of zeros that were written ahead.
-      const bit = random.below(8 * (file.content.findLastIndex((byte) => byte !== 0) + 1))
+      // Most of a journal file is padding with zeros.
+      const used = [...file.content.keys()].filter((index) => file.content[index] !== 0)
+      const bit = 8 * this.#host.pick(used) + random.below(8)
       const restore = cluster.flipBit(id, file.path, bit)
       events.count('flipped bit')
       log(`bit ${bit} of ${file.path} on broker ${id} is flipped`)

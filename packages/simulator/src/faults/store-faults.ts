@@ -5,6 +5,7 @@
 import type { Fault, FaultHost } from './fault.ts'
 
 const SLOW_STORE_MS_MAX = 400
+const CONGESTION_MS_MAX = 800
 const DOWN_MS_MAX = 6000
 /** Two clocks differ by less than twice this time. Records from more than an hour ahead would be refused, as in Kafka. */
 const CLOCK_OFF_MS_MAX = 25 * 60_000
@@ -45,11 +46,22 @@ export class StoreFaults {
     log(`broker ${id} does not reach the store until ${endMs}`)
   }
 
-  /** The store ends the broker's session, and the broker keeps running without learning who leads in its place. */
+  /**
+   * The store ends the broker's session, and the broker keeps running without learning who leads in its place. In half of the cases the
+   * cause is congestion, which also delays what the other brokers send to it.
+   */
   #replaceUnawares(id: number): void {
-    if (this.#host.cluster.serving(id) === null) return
-    this.#cut(id)
-    this.loseLease(id)
+    const { cluster, random, after, later } = this.#host
+    if (cluster.serving(id) === null) return
+    const isCongested = random.below(2) === 0
+    for (const other of cluster.ids.filter((other) => isCongested && other !== id)) {
+      cluster.network.slow(`broker-${other}`, `broker-${id}`, CONGESTION_MS_MAX)
+      after(2 * CONGESTION_MS_MAX, () => later(() => cluster.network.heal(`broker-${other}`, `broker-${id}`)))
+    }
+    after(isCongested ? random.below(CONGESTION_MS_MAX) : 0, () => {
+      this.#cut(id)
+      this.loseLease(id)
+    })
   }
 
   #down(): void {

@@ -1,6 +1,6 @@
 /**
- * An application that runs one transaction after the other through the real producer, as a stream processor does. Now and then it continues
- * under a new transactional id, so that no later transaction ends one that was left hanging.
+ * Instances of an application that run one transaction after the other through the real producer, as a stream processor does. Now and then
+ * one continues under a new transactional id, so that no later transaction ends one that was left hanging.
  */
 import type { Random } from '@ottla/base/random.ts'
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
@@ -31,9 +31,10 @@ export interface TransactionStreamOptions {
 
 const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
 /** Between two records of a transaction. */
-const WORK_MS_MAX = [100, 20, 400] as const
+const WORK_MS_MAX = [100, 20, 250] as const
 /** The transactions of one transactional id. */
 const TRANSACTIONS_MAX = [40, 4] as const
+const INSTANCES = 3
 const RECORDS_MAX = 3
 const ABORTED_ONE_IN = 8
 const FAILURE_PAUSE_MS = 50
@@ -43,13 +44,14 @@ export class TransactionStream implements Workload {
   readonly #random: Random
   readonly #history = new TransactionHistory()
   readonly #calm = new AbortController()
-  readonly #running: Promise<void>
-  #isWriting = true
+  readonly #running: Promise<unknown>
+  #writing = INSTANCES
+  #ids = 0
 
   constructor(options: TransactionStreamOptions) {
     this.#options = options
     this.#random = options.trial.random(`stream to ${options.places[0]!.topic}`)
-    this.#running = this.#keepWriting()
+    this.#running = Promise.all(Array.from({ length: INSTANCES }, () => this.#keepWriting()))
   }
 
   calmDown(): void {
@@ -57,7 +59,7 @@ export class TransactionStream implements Workload {
   }
 
   unrest(): string | null {
-    return this.#isWriting ? 'a transaction of the stream has no outcome' : null
+    return this.#writing > 0 ? 'a transaction of the stream has no outcome' : null
   }
 
   check(): string[] {
@@ -74,13 +76,13 @@ export class TransactionStream implements Workload {
   async #keepWriting(): Promise<void> {
     const { trial, client, places } = this.#options
     const { signal } = this.#calm
-    for (let number = 1; !signal.aborted; number++) {
-      const transactionalId = `${places[0]!.topic} ${number}`
+    while (!signal.aborted) {
+      const transactionalId = `${places[0]!.topic} ${++this.#ids}`
       await using producer = new Producer(client, { ...TIMEOUTS, transactionalId })
       const count = 1 + this.#random.below(trial.pick('short-lived-ids', TRANSACTIONS_MAX))
       for (let left = count; left > 0 && !signal.aborted; left--) await this.#transact(producer, transactionalId)
     }
-    this.#isWriting = false
+    this.#writing--
   }
 
   async #transact(producer: Producer, transactionalId: string): Promise<void> {

@@ -132,7 +132,9 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    * NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS and UNKNOWN_SERVER_ERROR.
    */
   ask<Reply>(key: string, operation: Operation<M, Reply>): Promise<Reply> {
-    const runner = this.#runnerOf(key)
+    const runner = this.#options.probes?.buggify('coordinator.not-coordinator')
+      ? 'NOT_COORDINATOR'
+      : this.#runnerOf(key)
     return typeof runner === 'string' ? refused(runner) : runner.ask(operation, key)
   }
 
@@ -172,6 +174,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   /** The machine for a change without records, which a new coordinator finds out by itself; null where this broker has none. */
   activeMachine(key: string): M | null {
+    if (this.#options.probes?.buggify('coordinator.no-active-machine')) return null
     const runner = this.#runnerOf(key)
     return typeof runner === 'string' ? null : runner.machine
   }
@@ -220,8 +223,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const tenure = this.#tenures.get(index)
     if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
     // A new coordinator may know members and offsets that this state lacks: "unknown member" would be a wrong answer.
-    const isAbandoned = tenure.partition?.leaderRole?.isAbandoned === true
-    if (isAbandoned || this.#options.probes?.buggify('coordinator.abandoned')) return 'NOT_COORDINATOR'
+    if (tenure.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
     return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
