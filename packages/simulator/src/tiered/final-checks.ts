@@ -19,8 +19,8 @@ import { type Reading, rangesOf } from './record-history.ts'
 import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
-/** For each step. A request that the store never answers takes up to 30 s of it. */
-const WAIT_MS_MAX = 80_000
+/** For each step. A request that the store never answers takes up to 30 s of it, and the operator may wait for two. */
+const WAIT_MS_MAX = 100_000
 const POLL_MS = 250
 /** Longer than any pause between two runs of a periodic task. */
 const GROWTH_PERIOD_MS = 6000

@@ -58,6 +58,9 @@ const UNTIERED: Readonly<Record<UntieredMode, Configs>> = {
 }
 /** Longer than any upload that succeeds. */
 const DRAIN_MS = 6000
+/** With these faults a request may get no response, and is retried only after its timeout. */
+const HANGING_FAULTS = ['fault:failing-object-store', 'fault:object-store-outage']
+const REQUEST_TIMEOUT_MS = 31_000
 /** After the faults, everything is copied and then read from the bucket. */
 const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', 'remote.copy.lag.ms': null }
 const UNTIERED_MS_MAX = [500, 3000, 8000] as const
@@ -214,7 +217,7 @@ export class Operator {
     const isDrained = !trial.has('tiering-switched-during-background-work', 1)
     if (isDrained) {
       await this.#retry(() => this.#configure(topic.name, { ...COPY_DISABLED, 'cleanup.policy': 'delete' }))
-      await cluster.time.sleep(DRAIN_MS)
+      await this.#drain(DRAIN_MS)
     }
     await this.#enableTieringAfter(topic, async () => {
       await this.#configure(topic.name, { ...disabled, ...(isDrained && COPY_ENABLED) })
@@ -225,7 +228,13 @@ export class Operator {
   /** Faults can delay the deletion of a topic's objects for any time, so this waits for their end first. */
   async #awaitCleanup(): Promise<void> {
     await this.#retry(async () => this.#isStopped)
-    await this.#options.cluster.time.sleep(2 * DRAIN_MS)
+    await this.#drain(2 * DRAIN_MS)
+  }
+
+  #drain(forMs: number): Promise<void> {
+    const { cluster, trial } = this.#options
+    const mayHang = HANGING_FAULTS.some((feature) => trial.features.has(feature))
+    return cluster.time.sleep(forMs + (mayHang ? REQUEST_TIMEOUT_MS : 0))
   }
 
   /** Without tiering, the partition starts where the local log of its leader does. */
