@@ -29,13 +29,13 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
   {
     name: 'sweep-deletes-first-objects',
     summary: 'A sweep with a slow LIST deletes the first shared objects that its own broker writes meanwhile',
-    features: ['slow-list-with-diskless'],
+    features: ['slow-list-with-diskless', 'brokers-without-diskless-partitions'],
     anomaly: /^(skip|lost)/,
   },
   {
     name: 'old-process-sweeps-successor',
     summary: 'A replaced process that still reaches the bucket deletes the shared objects of its successor',
-    features: ['replaced-process-with-diskless'],
+    features: ['replaced-process-with-diskless', 'brokers-without-diskless-partitions'],
     anomaly: /^(skip|lost)/,
   },
   {
