@@ -37,7 +37,7 @@ export async function runTieredTrial(trial: Trial): Promise<readonly string[]> {
   if (quirk !== null) trial.log(`the object store ${quirk}`)
   const client = await cluster.client({ isSteady: true })
   if (plan.hasDiskless && !trial.has('brokers-without-diskless-partitions', 1)) {
-    const configs = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
+    const configs = { ...plan.topics[0]!.configs, 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
     await cluster.time.until(createTopics(client, [{ name: 'idle', assignments: [cluster.ids], configs }]))
   }
   return await new TieredTrial({ cluster, trial, client, plan }).run()
