@@ -47,6 +47,8 @@ test('counts tests, and names those that fail or are skipped', async (t) => {
 
 for (const [what, source, expected] of [
   ['a file that cannot be loaded', "throw new Error('no load')", /no load/],
+  ['a file that throws after its first test', "test('t'); throw new Error('half loaded')", /half loaded/],
+  ['a focused test', "test('t'); test.only('focused')", /Remove ".only"/],
   ['a failed hook', "describe('s', () => { before(() => { throw new Error('no hook') }); test('t') })", /no hook/],
   ['an unhandled rejection', "test('t', async () => { await 0; Promise.reject(new Error('lost')) })", /lost/],
   ['an error after the last test', "test('t', () => void setTimeout(() => { throw new Error('late') }))", /late/],

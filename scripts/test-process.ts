@@ -6,7 +6,9 @@
  */
 import { writeSync } from 'node:fs'
 import { constants } from 'node:os'
+import { resolve } from 'node:path'
 import type { EventData } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { inspect, parseArgs } from 'node:util'
 import { forbidExternalAccess } from './test-hermetic.ts'
 
@@ -20,6 +22,7 @@ const EVENTS_DESCRIPTOR = 3
 
 let running = { name: 'loading the test files', file: '' }
 let hasEnded = false
+const failedFiles = new Set<string>()
 
 function emit(event: TestEvent): void {
   writeSync(EVENTS_DESCRIPTOR, `${JSON.stringify(event)}\n`)
@@ -50,7 +53,24 @@ function onPass({ name, file = '', skip, todo, details }: EventData.TestPass): v
 function onFail({ name, file = '', details: { error } }: EventData.TestFail): void {
   // The subtests have been reported.
   if ('failureType' in error && error.failureType === 'subtestsFailed') return
+  failedFiles.add(file)
   emit({ kind: 'failed', name, file, detail: inspect(error.cause ?? error) })
+}
+
+/**
+ * node:test ignores the error of a file that throws after it has declared a test, although the remaining tests are missing. A second
+ * import does not evaluate the file again, but rejects with the same error.
+ */
+async function reportLoadErrors(files: readonly string[]): Promise<void> {
+  for (const file of files.map((path) => resolve(path)).filter((path) => !failedFiles.has(path))) {
+    await import(pathToFileURL(file).href).catch((error: unknown) => {
+      emit({ kind: 'failed', name: 'loading the file', file, detail: inspect(error) })
+    })
+  }
+}
+
+function rejectOnly(): never {
+  throw new Error('Remove ".only": it would silently skip the tests of all files that share this process')
 }
 
 const { values, positionals } = parseArgs({ options: { hermetic: { type: 'boolean' } }, allowPositionals: true })
@@ -62,7 +82,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const)
 process.once('exit', (code) => {
   if (code === 0 && !hasEnded) failRunningTest(new Error('The process has exited before its tests have ended'))
 })
-const { run } = await import('node:test')
+const { describe, run, test } = await import('node:test')
+for (const declare of [describe, test]) Object.assign(declare, { only: rejectOnly })
 run({ files: positionals, isolation: 'none' })
   .on('test:dequeue', ({ name, file = '' }) => {
     running = { name, file }
@@ -70,8 +91,9 @@ run({ files: positionals, isolation: 'none' })
   })
   .on('test:pass', onPass)
   .on('test:fail', onFail)
-  .on('test:summary', ({ success }) => {
-    hasEnded = true
+  .on('test:summary', async ({ success }) => {
     if (!success) process.exitCode = 1
+    await reportLoadErrors(positionals)
+    hasEnded = true
   })
   .resume()

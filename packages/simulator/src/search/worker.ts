@@ -79,7 +79,8 @@ function runTestFile(one: Case, isReplay: boolean): Promise<Result> {
   // A test runner that finds NODE_TEST_CONTEXT reports to its parent's runner instead of its output.
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
   const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
-  const args = ['--test', '--test-isolation=none', '--test-reporter=spec', one.focus]
+  // Without process isolation, node:test ignores the error of a file that throws after it has declared a test.
+  const args = ['--test', '--test-reporter=spec', one.focus]
   const options = { cwd: REPOSITORY_ROOT, env, timeout: RUN_MS_MAX, maxBuffer: TEST_OUTPUT_BYTES_MAX }
   const { promise, resolve } = deferred<Result>()
   execFile(process.execPath, args, options, (error, stdout, stderr) => {
