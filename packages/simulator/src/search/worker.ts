@@ -26,9 +26,12 @@ export class Worker implements Disposable {
     this.#plant = plant
   }
 
-  /** A test file runs the seeds from that of the case on, unless `isReplay` is set. */
-  run(one: Case, { isReplay = false } = {}): Promise<Result> {
-    return isTestFile(one.focus) ? runTestFile(one, isReplay) : this.#simulate({ case: one, isVerbose: isReplay })
+  /** A test file runs the seeds from that of the case on. With `isReplay`, it first runs that seed alone. */
+  async run(one: Case, { isReplay = false } = {}): Promise<Result> {
+    if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
+    const result = await runTestFile(one, isReplay)
+    // An uncaught error, a crash or a hang names no seed, so its case has only the first seed of the run.
+    return isReplay && result.anomalies.length === 0 ? await runTestFile(one, false) : result
   }
 
   [Symbol.dispose](): void {
