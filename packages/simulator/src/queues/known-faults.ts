@@ -70,13 +70,6 @@ export const KNOWN_QUEUE_FAULTS: readonly KnownFault[] = [
     anomaly: /^lost:/,
   },
   {
-    name: 'share-initialization-stuck',
-    summary:
-      'If a coordinator without a session rejects the end of an initialization, the group never gets these or any new partitions',
-    features: ['buggify:coordinator.abandoned'],
-    anomaly: /^stalled: the group has no offset/,
-  },
-  {
     name: 'dead-letter-lost',
     summary: 'A job is archived without a dead letter if their topic is unavailable for 12 seconds',
     features: [EXPOSING.longDeadLetterOutages],

@@ -12,12 +12,30 @@ test('offsets that the group could not note are not reported as set', async () =
     () => Promise.reject(new ProtocolError('COORDINATOR_NOT_AVAILABLE')),
     () => Promise.reject(new ProtocolError('NOT_COORDINATOR')),
   ]
-  const groups = { ask: () => answers.shift()!() }
+  const groups = { ask: () => answers.shift()!(), topic: { ledPartitionOf: () => undefined } }
   const states = { initialize: async () => undefined }
   const parts = { groups, states, timers: time, logger: { debug: () => undefined } }
   const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
   const altered = offsets.alter('g', new Map([['t', new Map([[0, 5]])]]))
   await assert.rejects(time.until(altered), { error: 'NOT_COORDINATOR' })
+})
+
+test('a coordinator that rejects the end of a change but keeps its partition gets it again', async () => {
+  const time = new FakeTime()
+  let asked = 0
+  const ask = async () => (++asked < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
+  const groups = { ask, topic: { ledPartitionOf: () => ({}) } }
+  const parts = {
+    groups,
+    states: { initialize: async () => undefined },
+    timers: time,
+    logger: { debug: () => undefined },
+  }
+  const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
+  const partitions = new Map([['t', new Set([0])]])
+  offsets.initialize({ groupId: 'g', change: {}, stateEpoch: 2, partitions, younger: new Map() })
+  await time.run(10_000)
+  assert.equal(asked, 3)
 })
 
 test('partitions that are younger than their group begin at their start, the others by the settings', async () => {

@@ -198,7 +198,9 @@ export class ShareOffsets implements Disposable {
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error
-        if (error.error !== 'COORDINATOR_NOT_AVAILABLE') return error
+        // A leader without a session rejects requests too. If it keeps the partition, its machine still waits for this end.
+        const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
+        if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error
         logger.debug('Cannot store yet that the offsets of a share group have changed', { groupId })
         await pause(END_AGAIN_MS, { timers, signal })
       }
