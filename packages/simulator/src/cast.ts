@@ -87,7 +87,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
       fileBytesMax: trial.pick('journal-file-bytes', [128 * 1024, 16 * 1024]),
       fileMsMax: trial.pick('journal-file-ms', [60_000, 500]),
     },
-    settings: settingsOf(trial, loads),
+    settings: settingsOf(trial, hasFarBroker),
     topicConfigs: topicConfigsOf(trial),
   }
 }
@@ -103,10 +103,10 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   return new Set((Object.keys(LOADS) as LoadName[]).filter((name) => all.has(name)))
 }
 
-function settingsOf(trial: Trial, loads: Cast['loads']): Cast['settings'] {
+function settingsOf(trial: Trial, hasFarBroker: boolean): Cast['settings'] {
   const drawn = Object.entries(SETTINGS).map(([name, values]) => [name, String(trial.pick(name, values))])
-  // With one batch in each fetch, a follower that is far from its leader would never catch up with the busy topic.
-  const hasSmallFetches = !loads.has('busy') && trial.has('small-fetches', SMALL_FETCHES_ONE_IN)
+  // With one batch in each fetch, a follower that is far from its leader would never catch up.
+  const hasSmallFetches = !hasFarBroker && trial.has('small-fetches', SMALL_FETCHES_ONE_IN)
   return { ...Object.fromEntries(drawn), ...(hasSmallFetches && { 'replica.fetch.max.bytes': '300' }) }
 }
 
