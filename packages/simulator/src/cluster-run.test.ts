@@ -8,7 +8,7 @@ const SEEDS_MAX = 30
 
 for (const lie of ['files', 'names'] as const) {
   test(`the checkers detect a disk that reports fsyncs of ${lie} that it has not done`, async () => {
-    assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /lost|waits in the queue/)
+    assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /^(lost|not in sync)/)
   })
 }
 

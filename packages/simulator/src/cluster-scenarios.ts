@@ -96,7 +96,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
   }),
   scenario('share-groups', {
     summary: 'the protocol of share groups',
-    area: /^share/,
+    area: /^share\./,
     favored: FAILOVERS,
     always: ['share-group'],
     loads: [],

@@ -58,6 +58,7 @@ test('after an unclean election readers get the records of the new leader, also 
   assert.equal(w.held(1).log.logStartOffset, 9)
   await cluster.stopBroker(1)
   await cluster.startBroker(2)
+  await cluster.time.untilTrue(() => w.state().leader === -1)
   await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
   await cluster.time.untilTrue(() => w.state().leader === 2)
   await w.put(8, 'new')

@@ -83,7 +83,7 @@ export class DeadLetters {
     const { groupId } = source.id
     const { deadLetterTopic: name, copiesDeadLetters } = settings(groupId)
     if (name === '') return
-    probes?.reach('dead-letter-begun')
+    probes?.reach('share.dead-letter-begun')
     const size = givenUp.reduce((sum, { first, last }) => sum + last - first + 1, 0)
     try {
       const topic = await this.#topicOf(name)
@@ -101,7 +101,7 @@ export class DeadLetters {
       }
       if (letters.length > 0) await this.#store(topic, source, letters)
       counts.written += size
-      probes?.reach('dead-letter-written')
+      probes?.reach('share.dead-letter-written')
     } catch (error) {
       counts.failed += size
       const from = { group: groupId, topic: source.partition.topicName, partition: source.partition.index }

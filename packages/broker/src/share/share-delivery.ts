@@ -40,7 +40,7 @@ export class ShareDelivery {
       sessionsMax: () => options.config().int('group.share.max.share.sessions'),
       room: new SessionRoom(partitionCounter(options.image)),
       onEnded: ({ groupId, memberId }, isLast) => {
-        options.probes?.reach('share-session-ended')
+        options.probes?.reach('share.session-ended')
         this.partitions.release(groupId, memberId)
         if (isLast) this.partitions.leave(groupId)
       },

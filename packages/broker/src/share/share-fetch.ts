@@ -205,7 +205,7 @@ export class ShareFetchOperation {
   }
 
   async #readAll(begun: readonly Begun[]): Promise<Found[]> {
-    const isOneBatch = this.#parts.probes?.buggify('share-fetch-one-batch') === true
+    const isOneBatch = this.#parts.probes?.buggify('share.fetch-one-batch') === true
     const maxBytes = isOneBatch ? 1 : Math.max(0, Math.floor(this.#limitBytes / begun.length))
     const reading = begun.map((one, i) => this.#read(one, { maxBytes, minOneBatch: i === 0, whenFull: 'skip' }))
     const found = (await Promise.all(reading)).filter((one) => one !== null)

@@ -148,7 +148,7 @@ export class SharePartition implements PartitionListener {
     const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
-    probes?.reach('share-load-begun')
+    probes?.reach('share.load-begun')
     const loaded = await this.#read().catch(errorOf)
     if (this.#error !== null) return
     if (typeof loaded === 'string') return this.#end(toldError(loaded))
@@ -157,7 +157,7 @@ export class SharePartition implements PartitionListener {
     if (this.#error !== null) return
     if (error !== null) return this.#end(toldError(error))
     this.#records = loaded
-    probes?.reach('share-state-loaded')
+    probes?.reach('share.state-loaded')
     counters.loadMs.record(clock.monotonicMs() - beganMs)
     if (this.#isLeaving) return this.close()
     this.wake()
@@ -166,10 +166,10 @@ export class SharePartition implements PartitionListener {
   async #read(): Promise<InFlightRecords> {
     const { persister, settings, clock, probes } = this.#options
     const { id, partition } = this
-    const spansMax = probes?.knob('share-spans-max')
+    const spansMax = probes?.knob('share.spans-max')
     const { stateEpoch, startOffset, writerEpoch, batches } = await persister.read(id, this.#leaderEpoch)
     this.#stateEpoch = stateEpoch
-    probes?.reach('share-state-read')
+    probes?.reach('share.state-read')
     if (startOffset < 0) {
       const found = await initialOffset(partition, settings().offsetReset, clock)
       return new InFlightRecords({ startOffset: found, batches }, { isStored: false, spansMax })
@@ -199,7 +199,7 @@ export class SharePartition implements PartitionListener {
     if (!hasLedSince || isOffline) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
     if (this.#records === null || logStartOffset <= this.#records.startOffset) return
-    this.#options.probes?.reach('share-log-start-passed')
+    this.#options.probes?.reach('share.log-start-passed')
     this.#records.logStartsAt(logStartOffset)
     this.#changed()
   }
@@ -259,8 +259,8 @@ export class SharePartition implements PartitionListener {
     const lockEndMs = this.#options.clock.monotonicMs() + settings.lockMs
     const acquired = this.#records!.acquire(read, { ...wanted, lockEndMs }, settings)
     for (const { first, last } of acquired) this.#options.counters.rangeRecords.record(last - first + 1)
-    if (acquired.length > 0) this.#options.probes?.reach('share-records-acquired')
-    if (this.#records!.isFull) this.#options.probes?.reach('share-spans-full')
+    if (acquired.length > 0) this.#options.probes?.reach('share.records-acquired')
+    if (this.#records!.isFull) this.#options.probes?.reach('share.spans-full')
     this.#changed()
     return acquired
   }
@@ -275,10 +275,10 @@ export class SharePartition implements PartitionListener {
     const lockEndMs = this.#options.clock.monotonicMs() + rules.lockMs
     const result = this.#records.acknowledge(memberId, batches, { lockEndMs, rules })
     if (result !== 'done' && result !== 'to be stored') {
-      this.#options.probes?.reach('share-ack-rejected')
+      this.#options.probes?.reach('share.ack-rejected')
       return result
     }
-    if (isRenewal) this.#options.probes?.reach('share-lock-renewed')
+    if (isRenewal) this.#options.probes?.reach('share.lock-renewed')
     for (const batch of batches) this.#options.counters.count(batch)
     if (result === 'done') return null
     const { promise, resolve } = deferred<ErrorName | null>()
@@ -349,7 +349,7 @@ export class SharePartition implements PartitionListener {
 
   async #write(records: InFlightRecords): Promise<ErrorName | null> {
     const { persister, clock, settings, probes } = this.#options
-    probes?.reach('share-write-begun')
+    probes?.reach('share.write-begun')
     this.#isWriting = true
     const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
     const changes = { ...epochs, ...records.beginWrite() }
@@ -362,7 +362,7 @@ export class SharePartition implements PartitionListener {
     ).then(() => null, errorOf)
     this.lastWrite = write
     const error = await write
-    probes?.reach(error === null ? 'share-write-stored' : 'share-write-failed')
+    probes?.reach(error === null ? 'share.write-stored' : 'share.write-failed')
     this.#isWriting = false
     records.endWrite(error === null, clock.monotonicMs(), settings())
     return error
@@ -405,7 +405,7 @@ export class SharePartition implements PartitionListener {
     const nowMs = this.#options.clock.monotonicMs()
     if (this.#records === null || this.#records.expiryMs > nowMs) return
     const expired = this.#records.expire(nowMs, this.#options.settings())
-    if (expired > 0) this.#options.probes?.reach('share-lock-expired')
+    if (expired > 0) this.#options.probes?.reach('share.lock-expired')
     this.#options.counters.lockTimeouts += expired
     this.#changed()
   }

@@ -85,7 +85,7 @@ export const KNOWN_QUEUE_FAULTS: readonly KnownFault[] = [
     name: 'lag-misses-unconfirmed-write',
     summary:
       'Jobs that were finished by a write without a reply stay in the lag until the next write of their partition',
-    features: ['buggify:share-write-reply-lost'],
+    features: ['buggify:share.write-reply-lost'],
     anomaly: /^stalled: .* and 0 due ones/,
   },
   {

@@ -10,7 +10,7 @@ const SCHEDULED_JOBS = 200
 
 export type QueuePlan = ReturnType<typeof queuePlan>
 
-/** `spansMax` is the value of the knob `share-spans-max`. */
+/** `spansMax` is the value of the knob `share.spans-max`. */
 export function queuePlan(trial: Trial, spansMax = Infinity) {
   const scaledSpansMax = spansMax <= SCALED_SPANS_MAX ? spansMax : null
   const jobs = jobsOf(trial, scaledSpansMax)

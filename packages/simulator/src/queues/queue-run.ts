@@ -41,7 +41,7 @@ export async function runQueue(trial: Trial): Promise<string[]> {
   const brokers = trial.pick('three-brokers', [1, 3])
   const settings = brokerSettings(trial, brokers)
   const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
-  const plan = queuePlan(trial, cluster.probes!.of(0, () => false).knob('share-spans-max'))
+  const plan = queuePlan(trial, cluster.probes!.of(0, () => false).knob('share.spans-max'))
   const client = await cluster.client()
   const draining = new AbortController()
   const context = { cluster, trial, plan, client, anomalies, history: new JobHistory(), draining: draining.signal }
@@ -200,7 +200,7 @@ class QueueRun {
     if (fromMs > deadlineMs) throw new Error(`The run is still waiting after ${WAIT_MS_MAX} ms`)
     await cluster.time.run(STEP_MS)
     this.#fleet.observe()
-    const failedWrites = trial.counts.get('share-write-failed') ?? 0
+    const failedWrites = trial.counts.get('share.write-failed') ?? 0
     if (!history.isDisturbed(fromMs, this.#nowMs)) this.#unexplainedWrites += failedWrites - this.#failedWrites
     this.#failedWrites = failedWrites
   }

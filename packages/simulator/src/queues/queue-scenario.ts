@@ -7,12 +7,12 @@ import { runQueue } from './queue-run.ts'
 
 export const QUEUE_SCENARIO: Scenario = {
   name: 'queues',
-  summary: 'A share group as a job queue: rollouts of workers, slow and failing handlers, delays and dead letters',
+  summary: 'a share group as a job queue: rollouts of workers, slow and failing handlers, delays and dead letters',
   faultsMs: 6_000,
   expected: [
     ...SHARE_PROBES.states,
     // The known fault `lag-misses-unconfirmed-write` switches this branch off.
-    ...SHARE_PROBES.branches.filter((name) => name !== 'share-write-reply-lost'),
+    ...SHARE_PROBES.branches,
     ...['job accepted', 'job released', 'job rejected', 'job killed', 'jobs committed', 'jobs aborted'],
     ...[
       'worker stopped',

@@ -52,7 +52,7 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
     if (!partition?.isLeader || partition.logStartOffset >= neededOffset) return
     try {
       await partitions.deleteRecords(partition, neededOffset)
-      probes?.reach('share-state-pruned')
+      probes?.reach('share.state-pruned')
     } catch (error) {
       logger.debug('Cannot delete old records of share groups now. It is tried again', { partition: index, error })
     }

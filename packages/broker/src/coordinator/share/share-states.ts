@@ -101,10 +101,10 @@ export class ShareStates implements Disposable {
   async write(id: SharePartitionId, changes: Omit<WriteRequest, 'id'>): Promise<void> {
     const { batches: stateBatches, ...fields } = changes
     const { probes, timers } = this.#options
-    if (probes?.buggify('share-write-delayed')) await timers.sleep(DELAYED_WRITE_MS)
-    if (probes?.buggify('share-write-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
+    if (probes?.buggify('share.write-delayed')) await timers.sleep(DELAYED_WRITE_MS)
+    if (probes?.buggify('share.write-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     await this.#ask({ api: WriteShareGroupState, answer: writeStates }, id, { ...fields, stateBatches })
-    if (probes?.buggify('share-write-reply-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
+    if (probes?.buggify('share.write-reply-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
   }
 
   async delete(id: SharePartitionId): Promise<void> {

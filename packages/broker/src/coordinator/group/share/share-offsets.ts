@@ -134,13 +134,13 @@ export class ShareOffsets implements Disposable {
     startOf: (topicId: Uuid, index: number) => number,
   ): Promise<{ readonly outcomeOf: ShareOutcomes; readonly notNoted: ProtocolError | null }> {
     const done = new Map<Uuid, Set<number>>()
-    this.#options.probes?.reach('share-init-begun')
+    this.#options.probes?.reach('share.init-begun')
     const outcomeOf = await this.#each(partitions, async (topicId, partition) => {
       const startOffset = startOf(topicId, partition)
       await this.#options.states.initialize({ groupId, topicId, partition }, { stateEpoch, startOffset })
       addTo(done, topicId, partition)
     })
-    this.#options.probes?.reach('share-init-stored')
+    this.#options.probes?.reach('share.init-stored')
     const notNoted = await this.#end(groupId, (machine, ticket) =>
       machine.ofShareGroup(groupId, ticket, (group) =>
         group.endInitialization({ change, asked: partitions, done, younger }, ticket),
