@@ -154,10 +154,7 @@ export class FinalChecks {
 
   async #checkRecords(topic: TopicLoad): Promise<Reading> {
     const { isUnclean } = this.#options.plan
-    const consuming = topic.read('beginning', { signal: new AbortController().signal }).catch((error: Error) => {
-      throw new Anomaly(`unreadable: ${topic.name}: ${error.message}`)
-    })
-    const reading = await this.#within(consuming, `stuck: a consumer of ${topic.name} does not reach the end`)
+    const reading = await this.#within(readAll(topic), `stuck: a consumer of ${topic.name} does not reach the end`)
     const view = await this.#viewOf(topic)
     if (view === null) throw new Anomaly(`stuck: a replica of ${topic.name} is offline`)
     const [anomaly] = [
@@ -199,6 +196,19 @@ export class FinalChecks {
   #within<T>(promise: Promise<T>, anomaly: string): Promise<T> {
     const timeout = this.#options.cluster.time.sleep(WAIT_MS_MAX).then(() => Promise.reject(new Anomaly(anomaly)))
     return Promise.race([promise, timeout])
+  }
+}
+
+/** Reads again if retention has moved the log start offset meanwhile, which may end a consumer with OFFSET_OUT_OF_RANGE. */
+async function readAll(topic: TopicLoad): Promise<Reading> {
+  const logStartOffset = (): number | undefined => topic.replica(topic.state.leader)?.logStartOffset
+  for (;;) {
+    const before = logStartOffset()
+    try {
+      return await topic.read('beginning', { signal: new AbortController().signal })
+    } catch (error) {
+      if (logStartOffset() === before) throw new Anomaly(`unreadable: ${topic.name}: ${(error as Error).message}`)
+    }
   }
 }
 

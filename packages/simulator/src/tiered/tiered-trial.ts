@@ -8,6 +8,7 @@ import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import { FaultSchedule } from '../faults/fault-schedule.ts'
 import type { Trial } from '../search/trial.ts'
+import { Bucket } from './bucket.ts'
 import { Anomaly, FinalChecks } from './final-checks.ts'
 import { type Operation, Operator } from './operator.ts'
 import { tieredFaults } from './tiered-faults.ts'
@@ -18,7 +19,11 @@ import { rackOf } from './topic-load.ts'
 const STEP_MS = 250
 const OPERATION_PAUSE_MS_MAX = 2500
 const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
+/** The share of runs in which the object store fails requests from the start, and the share of these requests. */
+const FLAKY_ONE_IN = 4
+const FLAKY_REQUESTS_ONE_IN = 5
 const LATE_REQUEST_MS_MAX = 10_000
+const ROLLBACKS = /^disaster:(.*-rollback|restored-backup)$/
 /** The states that may trigger faults. Those of replication are far more frequent, and would crowd these out. */
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
@@ -56,6 +61,8 @@ class TieredTrial {
   /** The number of log lines that were read, by broker. */
   readonly #linesRead = new Map<number, number>()
   readonly #leaderEpochs = new Map<string, number>()
+  /** By topic id, at the last check. */
+  readonly #manifests = new Map<string, { readonly leaderEpoch: number; readonly endOffset: number }>()
   readonly #mistakes: string[] = []
   #truncations = 0
 
@@ -84,11 +91,13 @@ class TieredTrial {
     const faults = new FaultSchedule({ cluster, trial, faults: (host) => tieredFaults(host, options) })
     const trigger = cluster.probes!.onReached!
     cluster.probes!.onReached = (state, id) => void (TRIGGERS.has(state) && trigger(state, id))
+    if (plan.has('flaky-store', FLAKY_ONE_IN)) cluster.objects.oneFailsIn = FLAKY_REQUESTS_ONE_IN
     this.#scheduleOperations(operations)
     await cluster.time.sleep(trial.faultsMs)
     operator.stop()
     faults.heal()
     cluster.objects.segmentUploadMs = 0
+    cluster.objects.oneFailsIn = 0
     // Lets faults that end asynchronously do so.
     await cluster.time.sleep(1)
     await new FinalChecks(options).run()
@@ -119,6 +128,7 @@ class TieredTrial {
     while (!outcome.isDone && seen().length === 0) {
       await cluster.time.run(STEP_MS)
       this.#inspect()
+      await this.#inspectManifests()
     }
     const { error } = outcome
     if (error !== undefined && !(error instanceof Anomaly)) throw error
@@ -142,6 +152,25 @@ class TieredTrial {
       if (this.#leaderEpochs.get(name) === state.leaderEpoch) continue
       this.#leaderEpochs.set(name, state.leaderEpoch)
       trial.log(`${name} has leader ${state.leader} in epoch ${state.leaderEpoch}, ISR ${state.isr}`)
+    }
+  }
+
+  /** Conditional writes keep a delayed request from bringing an earlier manifest back. Only a disaster may do that. */
+  async #inspectManifests(): Promise<void> {
+    const { cluster, trial } = this.#options
+    if ([...trial.features].some((feature) => ROLLBACKS.test(feature))) return
+    for (const { id, name } of this.#operator.topics) {
+      const manifest = await new Bucket(cluster).manifest(id)
+      const before = this.#manifests.get(id)
+      const endOffset = manifest?.segments.at(-1)?.endOffset
+      this.#manifests.delete(id)
+      if (manifest === null || endOffset === undefined) continue
+      const { leaderEpoch } = manifest
+      this.#manifests.set(id, { leaderEpoch, endOffset })
+      if (before === undefined || (leaderEpoch - before.leaderEpoch || endOffset - before.endOffset) >= 0) continue
+      this.#mistakes.push(
+        `stale manifest: ${name} went from ${JSON.stringify(before)} back to epoch ${leaderEpoch}, end ${endOffset}`,
+      )
     }
   }
 
