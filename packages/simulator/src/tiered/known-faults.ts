@@ -51,6 +51,13 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
     anomaly: /^growth/,
   },
   {
+    name: 'deleted-segment-returns',
+    summary:
+      'After the loss of all disks, a segment that DeleteRecords has passed is served again, with a gap after it',
+    features: ['delete-records-with-lost-disks'],
+    anomaly: /^lost: no tier has/,
+  },
+  {
     name: 'lost-manifest-hides-segments',
     summary: 'Without their manifest, intact segments cannot be read, although the leader had the whole list',
     features: ['disaster:lost-manifest'],

@@ -86,7 +86,11 @@ class TieredTrial {
     const { cluster, trial, plan } = this.#options
     const operator = this.#operator
     for (const topic of plan.topics) operator.schedule(topic)
-    const operations = operator.operations.filter(([name]) => plan.has(`operation:${name}`, 3))
+    const operations = operator.operations
+      .filter(([name]) => plan.has(`operation:${name}`, 3))
+      .filter(
+        ([name]) => name !== 'delete-records' || !plan.isUnclean || trial.has('delete-records-with-lost-disks', 1),
+      )
     const options = { ...this.#options, operator, operations }
     const faults = new FaultSchedule({ cluster, trial, faults: (host) => tieredFaults(host, options) })
     const trigger = cluster.probes!.onReached!
