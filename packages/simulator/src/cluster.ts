@@ -90,7 +90,6 @@ export class SimulatedCluster implements AsyncDisposable {
   readonly #content = memoryContent()
   readonly #options: ClusterOptions
   readonly #machines = new Map<number, Machine>()
-  readonly #failed: number[] = []
   readonly #deaths: Death[] = []
   readonly #trouble: StoreTrouble
   #image: { readonly revision: number; readonly image: MetadataImage } | null = null
@@ -207,7 +206,6 @@ export class SimulatedCluster implements AsyncDisposable {
       if (life.isReplaced) machine.endLife(life)
       if (machine.life !== life) return
       this.#kill(machine)
-      this.#failed.push(id)
       this.onFailed?.(id)
     })
   }
@@ -249,11 +247,6 @@ export class SimulatedCluster implements AsyncDisposable {
     const { settings, brokerSettings, hasJournal } = this.#options
     const journal = { 'log.journal': String(hasJournal?.(id, lives) ?? false) }
     return { 'auto.create.topics.enable': 'false', ...journal, ...settings, ...brokerSettings?.[id - 1] }
-  }
-
-  /** The brokers that have stopped because of an error since the last call. */
-  takeFailed(): number[] {
-    return this.#failed.splice(0)
   }
 
   /** The paths of syncs for which the broker has kept its clients waiting, since the last call. */
