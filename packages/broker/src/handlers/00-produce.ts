@@ -2,7 +2,7 @@
  * Produce (0): appends one batch for each partition. An error of one partition does not affect the others. The reply waits
  * until all batches are as safe as `acks` asks for. With acks=0 there is no reply, and an error closes the connection.
  *
- * The batches are appended before the handler returns, so the connection's next request starts at once. Three kinds of batches have to
+ * The batches are appended before the handler returns, so the connection's next Produce starts at once. Three kinds of batches have to
  * wait, and the connection's next requests with them, so that batches keep their order:
  *
  * - their partition is still being opened here (produce/coming-partitions.ts);
@@ -108,11 +108,14 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
         return { name, topicId, partitionResponses: rows }
       }),
     }
-    if (postponed.length === 0) return { ordered: producing.whenRoom, reply: answer(producing, reply) }
-    const ordered = appendPostponed(producing, postponed)
-    // `ordered` ends when the connection may handle its next request, and `reply` when this one can be answered. Both come after the
-    // postponed batches. `whenRoom` is read then, because appending these batches may set it.
-    return { ordered: ordered.then(() => producing.whenRoom), reply: ordered.then(() => answer(producing, reply)) }
+    if (postponed.length === 0) {
+      if (producing.whenRoom !== null) context.holdNext(producing.whenRoom)
+      return answer(producing, reply)
+    }
+    const appended = appendPostponed(producing, postponed)
+    // Appending the postponed batches may set `whenRoom`.
+    context.holdNext(appended.then(() => producing.whenRoom))
+    return appended.then(() => answer(producing, reply))
   }
   return { ...serve(Produce, handle, failedReply, hasRefusedBatch), bytesQuota: () => 'producer_byte_rate' }
 }

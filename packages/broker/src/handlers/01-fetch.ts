@@ -3,9 +3,6 @@
  * `minBytes`, an error, or nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs` is over
  * (fetch-operation.ts). Sessions are in fetch-sessions.ts.
  *
- * The connection's next request starts while a fetch waits, unless the memory for replies is nearly used up; in Kafka it would
- * wait too. Replies still leave in the order of the requests.
- *
  * A follower fetches like a consumer, but also reads records that are not committed. Its fetch offset tells what it has
  * synced. While its fetch waits, a second request can add partitions to it.
  *
@@ -23,7 +20,7 @@ import type { FetchRequest } from './fetch/partition-read.ts'
 import type { FetchSessionRequest } from './fetch-session/fetch-sessions.ts'
 import type { FetchPartition } from './fetch-session/session-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof Fetch>
@@ -48,7 +45,7 @@ export function fetch(
     const asked = sessionRequest(context, request)
     const session = parts.fetchSessions.start(asked)
     if (session.kind === 'refused') {
-      return answered({ errorCode: errorCode(session.error), sessionId: 0, responses: [] })
+      return { errorCode: errorCode(session.error), sessionId: 0, responses: [] }
     }
     const follower = followerOf(request)
     const operation = new FetchOperation(parts, {
@@ -66,10 +63,9 @@ export function fetch(
       mayReadFollowers: context.apiVersion >= FOLLOWER_READS_FROM,
       rack: request.rackId,
     })
-    if (request.extendsLast && follower !== null) return answered(operation.extendLast(asked.partitions))
-    const reply = operation.run()
-    // The next request of a follower may extend this one.
-    return { ordered: operation.isShort && follower === null ? reply : null, reply, release: operation.release }
+    if (request.extendsLast && follower !== null) return operation.extendLast(asked.partitions)
+    context.releaseAfterSend(operation.release)
+    return operation.run()
   }
   const bytesQuota = (request: Request) => (followerOf(request) === null ? 'consumer_byte_rate' : null)
   return { ...serve(Fetch, handle, failedReply, neverLogged), bytesQuota }

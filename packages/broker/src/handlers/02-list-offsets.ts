@@ -22,7 +22,7 @@ import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListOffsets>
@@ -65,7 +65,7 @@ const NOT_FOUND: Found = { offset: -1, timestamp: -1, leaderEpoch: -1 }
 export function listOffsets(parts: Parts): ServedApi<typeof ListOffsets> {
   const served = serve(
     ListOffsets,
-    (context, request) => inOrder(listAll(parts, context, request)),
+    (context, request) => listAll(parts, context, request),
     ({ topics }, { code }) => ({
       topics: topics.map(({ name, partitions }) => ({
         name,

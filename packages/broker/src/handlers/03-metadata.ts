@@ -39,7 +39,7 @@ import {
 } from './partitions/topic-partitions.ts'
 import { authorizedOperations, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { payerOf } from './request/payer.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
@@ -71,13 +71,12 @@ export function metadata(parts: Parts): ServedApi<typeof Metadata> {
   const handle: Handler<Request, Response> = (context, request) => {
     const reply = (topics: TopicReply[]) => respond(parts, context, { request, topics })
     const wanted = request.topics
-    if (wanted === null || (context.apiVersion === 0 && wanted.length === 0))
-      return answered(reply(all(parts, context, request)))
+    if (wanted === null || (context.apiVersion === 0 && wanted.length === 0)) return reply(all(parts, context, request))
     if (context.apiVersion < IDS_SINCE && wanted.some(({ name, topicId }) => name === null || topicId !== ZERO_UUID)) {
       throw new ProtocolError('INVALID_REQUEST', `Topics have names and no ids before version ${IDS_SINCE}`)
     }
     const ids = wanted.map(({ topicId }) => topicId).filter((id) => id !== ZERO_UUID)
-    if (ids.length > 0) return answered(reply([...new Set(ids)].map((id) => byId(parts, context, { request, id }))))
+    if (ids.length > 0) return reply([...new Set(ids)].map((id) => byId(parts, context, { request, id })))
     const names = [...new Set(wanted.map(({ name }) => name ?? ''))]
     const creatable = names.filter((name) => isCreatable(parts, context, { request, name }))
     const deleted = creatable.filter((name) => parts.deletedTopics.take(name))
@@ -85,8 +84,8 @@ export function metadata(parts: Parts): ServedApi<typeof Metadata> {
     const named = () => reply(names.map((name) => gone.get(name) ?? byName(parts, context, { request, name })))
     if (deleted.length > 0) missingTopics.start(deleted, context)
     const missing = creatable.filter((name) => !gone.has(name))
-    if (missing.length === 0) return answered(named())
-    return inOrder(missingTopics.create(missing, context).then(named))
+    if (missing.length === 0) return named()
+    return missingTopics.create(missing, context).then(named)
   }
   return serve(Metadata, handle, failedReply)
 }

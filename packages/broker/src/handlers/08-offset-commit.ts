@@ -7,7 +7,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -20,12 +20,12 @@ const IDS_FROM = 10
 
 export function offsetCommit(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetCommit> {
   const handle: Handler<Request, Response> = (context, request) => {
-    if (!context.authorize('read', 'group', request.groupId)) return inOrder(refuse('GROUP_AUTHORIZATION_FAILED'))
+    if (!context.authorize('read', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
     const byId = context.apiVersion >= IDS_FROM
     const checked = checkTopics({ image: parts.image(), context, byId }, request.topics)
     const topics = permitted(checked)
-    if (topics.length === 0) return answered({ topics: merged(checked, []) })
-    return inOrder(commit(parts, context, { request: { ...request, topics }, checked }))
+    if (topics.length === 0) return { topics: merged(checked, []) }
+    return commit(parts, context, { request: { ...request, topics }, checked })
   }
   return serve(OffsetCommit, handle, failedCommit, neverLogged)
 }

@@ -7,7 +7,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { type MetadataImage, ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type Failure, neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof OffsetFetch>
@@ -28,7 +28,7 @@ export function offsetFetch(parts: Pick<BrokerParts, 'groups' | 'image'>): Serve
     OffsetFetch,
     (context, request) => {
       const fetches = askedGroups(context, request).map((group) => fetchGroup(parts, context, { request, group }))
-      return inOrder(Promise.all(fetches).then((groups) => shaped(context, groups)))
+      return Promise.all(fetches).then((groups) => shaped(context, groups))
     },
     failedReply,
     neverLogged,

@@ -11,7 +11,7 @@ import { endpointOf, type MetadataImage, type PartitionImage } from '../metadata
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { leaderState } from './partitions/topic-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Parts = Pick<BrokerParts, 'groups' | 'transactions' | 'shares' | 'image'>
@@ -40,7 +40,7 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
     (context, request) => {
       const keys = context.apiVersion < BATCHES_FROM ? [request.key] : request.coordinatorKeys
       const found = keys.map((key) => find(parts, context, { keyType: request.keyType, key }))
-      return inOrder(Promise.all(found).then((places) => shaped(context, keys, places)))
+      return Promise.all(found).then((places) => shaped(context, keys, places))
     },
     failedReply,
     hasRefusedForGood,

@@ -4,7 +4,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeMirrors>
@@ -13,7 +13,7 @@ type Response = ResponseInputOf<typeof DescribeMirrors>
 export function describeMirrors(parts: Pick<BrokerParts, 'mirrors'>): ServedApi<typeof DescribeMirrors> {
   const handle: Handler<Request, Response> = (context, { link: asked }) => {
     if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return answered({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), mirrors: [] })
+      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), mirrors: [] }
     }
     const all = Array.from(parts.mirrors())
     const mirrors = all
@@ -28,7 +28,7 @@ export function describeMirrors(parts: Pick<BrokerParts, 'mirrors'>): ServedApi<
         behindMs: Math.round(behindMs),
         error,
       }))
-    return answered({ errorCode: 0, mirrors })
+    return { errorCode: 0, mirrors }
   }
   return serve(DescribeMirrors, handle, (_, { code }) => ({ errorCode: code, mirrors: [] }))
 }

@@ -2,7 +2,6 @@
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 export function describeShareRecords({
@@ -12,7 +11,7 @@ export function describeShareRecords({
     DescribeShareRecords,
     (context, { groupId }) => {
       if (!context.authorize('describe', 'group', groupId)) {
-        return answered({ errorCode: errorCode('GROUP_AUTHORIZATION_FAILED'), partitions: [] })
+        return { errorCode: errorCode('GROUP_AUTHORIZATION_FAILED'), partitions: [] }
       }
       const partitions = shareDelivery.partitions
         .of(groupId)
@@ -20,7 +19,7 @@ export function describeShareRecords({
         .map(({ partition, counts, givenUpCount: givenUp }) => {
           return { topic: partition.topicName, partition: partition.index, ...counts, givenUp }
         })
-      return answered({ errorCode: 0, partitions })
+      return { errorCode: 0, partitions }
     },
     (_, { code }) => ({ errorCode: code, partitions: [] }),
   )

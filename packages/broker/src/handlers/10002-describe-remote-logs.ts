@@ -5,7 +5,7 @@ import { errorCode } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeRemoteLogs>
@@ -18,12 +18,12 @@ export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): Serv
   const handle: Handler<Request, Response> = (context, { topic }) => {
     // As for the sizes of log directories.
     if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return answered({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), partitions: [] })
+      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), partitions: [] }
     }
     const led = Array.from(parts.partitions.all()).filter(
       ({ topicName, isLeader, isTiered }) => isLeader && isTiered && topicName === topic,
     )
-    return answered({ errorCode: 0, partitions: led.map(describe) })
+    return { errorCode: 0, partitions: led.map(describe) }
   }
   return serve(DescribeRemoteLogs, handle, (_, { code }) => ({ errorCode: code, partitions: [] }))
 }

@@ -1,13 +1,11 @@
 /**
  * JoinGroup (11): joins a classic group and takes part in its rebalance. The reply comes by the ticket when all members have
- * joined, which may take minutes: see `announceGeneration` in coordinator/group/classic/rebalance.ts. As in Kafka, the connection's
- * next requests wait for it.
+ * joined, which may take minutes: see `announceGeneration` in coordinator/group/classic/rebalance.ts.
  */
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { joinRefusal } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -17,13 +15,13 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
     (context, request) => {
       const { groupId, sessionTimeoutMs } = request
       const error = memberRefusal(context, groupId)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const { minSessionTimeoutMs, maxSessionTimeoutMs } = groups.settings(groupId)
       if (sessionTimeoutMs < minSessionTimeoutMs || sessionTimeoutMs > maxSessionTimeoutMs) {
-        return inOrder(refuse('INVALID_SESSION_TIMEOUT'))
+        return refuse('INVALID_SESSION_TIMEOUT')
       }
       const caller = callerOf(context)
-      return inOrder(groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs)))
+      return groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
     // The reply to a request that is refused here, or fails in the coordinator.
     ({ memberId }, { code, version }) => joinRefusal(version, errorName(code), memberId),

@@ -6,7 +6,6 @@ import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -18,12 +17,12 @@ export function heartbeat({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
     (context, request) => {
       const { groupId } = request
       const error = memberRefusal(context, groupId)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const caller = callerOf(context)
       const reply = groups.ask<Response>(groupId, (machine, ticket, nowMs) =>
         machine.heartbeat({ request, caller, ticket }, nowMs),
       )
-      return inOrder(reply.catch(wellWhileLoading))
+      return reply.catch(wellWhileLoading)
     },
     (_, { code }) => ({ errorCode: code }),
     neverLogged,

@@ -1,7 +1,6 @@
 /** LeaveGroup (13): removes one member, or from version 3 on several, each with its own error. */
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -11,9 +10,9 @@ export function leaveGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<t
     (context, request) => {
       const { groupId } = request
       const error = memberRefusal(context, groupId)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const caller = callerOf(context)
-      return inOrder(groups.ask(groupId, (machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs)))
+      return groups.ask(groupId, (machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs))
     },
     (_, { code }) => ({ errorCode: code }),
     neverLogged,

@@ -3,7 +3,6 @@ import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { syncRefusal } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -17,12 +16,12 @@ export function syncGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       // In Kafka's order: the protocol before the rights.
       const lacksProtocol = protocolType === null || protocolName === null
       if (lacksProtocol && context.apiVersion >= VERSION_WITH_PROTOCOL) {
-        return inOrder(refuse('INCONSISTENT_GROUP_PROTOCOL'))
+        return refuse('INCONSISTENT_GROUP_PROTOCOL')
       }
       const error = memberRefusal(context, groupId)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const caller = callerOf(context)
-      return inOrder(groups.ask(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs)))
+      return groups.ask(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
     },
     (_, { code }) => syncRefusal(errorName(code)),
     neverLogged,

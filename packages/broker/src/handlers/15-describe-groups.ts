@@ -4,7 +4,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { authorizedOperations, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { askPermitted } from './request/group-requests.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
@@ -18,7 +18,7 @@ const MESSAGE_FROM = 6
 export function describeGroups(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof DescribeGroups> {
   return serve(
     DescribeGroups,
-    (context, request) => inOrder(describe(parts, context, request)),
+    (context, request) => describe(parts, context, request),
     ({ groups }, failure) => ({ groups: groups.map((groupId) => undescribed(groupId, failure)) }),
   )
 }

@@ -7,7 +7,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListGroups>
@@ -16,7 +16,7 @@ type Response = ResponseInputOf<typeof ListGroups>
 export function listGroups(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ListGroups> {
   return serve(
     ListGroups,
-    (context, request) => inOrder(list(parts, context, request)),
+    (context, request) => list(parts, context, request),
     (_, { code }) => ({ errorCode: code, groups: [] }),
   )
 }

@@ -8,7 +8,7 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import type { RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { callerIn } from './request/told-caller.ts'
 
@@ -41,17 +41,17 @@ export function apiVersions(
     if (context.apiVersion >= 3) {
       const { clientSoftwareName: name, clientSoftwareVersion: version } = request
       if (!SOFTWARE.test(name) || !SOFTWARE.test(version)) {
-        return answered({ errorCode: errorCode('INVALID_REQUEST'), apiKeys: [] })
+        return { errorCode: errorCode('INVALID_REQUEST'), apiKeys: [] }
       }
       context.identify(name, version)
     }
     const mistake = addressMistake(parts, request)
-    if (mistake !== null) return answered({ errorCode: errorCode(mistake), apiKeys: [] })
+    if (mistake !== null) return { errorCode: errorCode(mistake), apiKeys: [] }
     const { toldCaller } = request
     const caller = toldCaller.length === 0 ? null : callerIn(parts.image(), toldCaller)
     if (caller !== null) context.speakFor(caller)
     const { features } = parts.image()
-    return answered({
+    return {
       errorCode: 0,
       apiKeys: advertised(served(), context.clientSoftwareName),
       supportedFeatures: parts.features
@@ -62,7 +62,7 @@ export function apiVersions(
         .filter(([, level]) => level > 0)
         .map(([name, level]) => ({ name, maxVersionLevel: level, minVersionLevel: level })),
       knowsCaller: caller !== null,
-    })
+    }
   }
   // Brokers ask this too, before anything tells them from clients.
   return { ...serve(ApiVersions, handle, (_, { code }) => ({ errorCode: code, apiKeys: [] })), bytesQuota: () => null }

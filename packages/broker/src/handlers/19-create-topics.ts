@@ -11,7 +11,7 @@ import { topicEntries } from './config/config-entries.ts'
 import { logIgnoredSettings } from './config/ignored-settings.ts'
 import { duplicates, errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { mayCreateTopic } from './request/creation-rights.ts'
 import { payerOf } from './request/payer.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -30,7 +30,7 @@ export function createTopics(
 ): ServedApi<typeof CreateTopics> {
   return serve(
     CreateTopics,
-    (context, request) => inOrder(create(parts, context, request)),
+    (context, request) => create(parts, context, request),
     ({ topics }, { code, message }) => ({
       topics: topics.map(({ name }) => ({ name, errorCode: code, errorMessage: message })),
     }),

@@ -11,7 +11,7 @@ import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '../me
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { payerOf } from './request/payer.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
@@ -38,7 +38,7 @@ interface Verdict {
 }
 
 export function deleteTopics(parts: Parts): ServedApi<typeof DeleteTopics> {
-  return serve(DeleteTopics, (context, request) => inOrder(remove(parts, context, request)), failedReply)
+  return serve(DeleteTopics, (context, request) => remove(parts, context, request), failedReply)
 }
 
 async function remove(parts: Parts, context: RequestContext, request: Request): Promise<Response> {

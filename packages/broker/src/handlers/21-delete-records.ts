@@ -9,7 +9,7 @@ import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors
 import { deletedEverywhere } from '../partition/replication/replicated-deletion.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DeleteRecords>
@@ -19,7 +19,7 @@ type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'timers'>
 export function deleteRecords(parts: Parts): ServedApi<typeof DeleteRecords> {
   return serve(
     DeleteRecords,
-    (context, request) => inOrder(deleteAll(parts, context, request)),
+    (context, request) => deleteAll(parts, context, request),
     ({ topics }, { code }) => ({
       topics: topics.map(({ name, partitions }) => ({
         name,

@@ -9,7 +9,7 @@ import type { BrokerConfig } from '../config.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof InitProducerId>
@@ -25,7 +25,7 @@ const NO_TIMEOUT_MS = 2_147_483_647
 export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
   return serve(
     InitProducerId,
-    (context, request) => inOrder(answer(parts, context, request)),
+    (context, request) => answer(parts, context, request),
     (_, { code }) => ({ errorCode: code, producerEpoch: -1 }),
   )
 }

@@ -8,7 +8,7 @@ import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof OffsetForLeaderEpoch>
@@ -20,18 +20,17 @@ const NOTHING_KNOWN = { epoch: -1, endOffset: -1 }
 export function offsetForLeaderEpoch(parts: Parts): ServedApi<typeof OffsetForLeaderEpoch> {
   return serve(
     OffsetForLeaderEpoch,
-    (context, { topics }) =>
-      answered({
-        topics: topics.map(({ topic, partitions }) => ({
-          topic,
-          partitions: partitions.map((asked) => {
-            const end = endOf(parts, context, topic, asked)
-            const { epoch, endOffset } = typeof end === 'string' ? NOTHING_KNOWN : end
-            const code = typeof end === 'string' ? errorCode(end) : 0
-            return { errorCode: code, partition: asked.partition, leaderEpoch: epoch, endOffset }
-          }),
-        })),
-      }),
+    (context, { topics }) => ({
+      topics: topics.map(({ topic, partitions }) => ({
+        topic,
+        partitions: partitions.map((asked) => {
+          const end = endOf(parts, context, topic, asked)
+          const { epoch, endOffset } = typeof end === 'string' ? NOTHING_KNOWN : end
+          const code = typeof end === 'string' ? errorCode(end) : 0
+          return { errorCode: code, partition: asked.partition, leaderEpoch: epoch, endOffset }
+        }),
+      })),
+    }),
     ({ topics }, { code }) => ({
       topics: topics.map(({ topic, partitions }) => ({
         topic,

@@ -9,7 +9,7 @@ import { eachPartition, enlist, partitionsOf } from '../coordinator/transaction/
 import { isInternalTopic } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof AddPartitionsToTxn>
@@ -23,12 +23,11 @@ const FENCED_FROM = 2
 
 export function addPartitionsToTxn(parts: Parts): ServedApi<typeof AddPartitionsToTxn> {
   const handle: Handler<Request, Response> = (context, request) => {
-    if (context.apiVersion < BROKERS_FROM) return inOrder(addForClient(parts, context, request))
+    if (context.apiVersion < BROKERS_FROM) return addForClient(parts, context, request)
     if (!context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
       throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
     }
-    // Each question stands for itself, so the connection's next request is decided while this one waits for a sync.
-    return { ordered: null, reply: enlist(parts, request) }
+    return enlist(parts, request)
   }
   const bytesQuota = ({ transactions }: Request) => (transactions.length > 0 ? null : undefined)
   return { ...serve(AddPartitionsToTxn, handle, failedReply), bytesQuota }

@@ -5,7 +5,7 @@ import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { OFFSETS_TOPIC } from '../coordinator/group/group-coordinator.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof AddOffsetsToTxn>
@@ -15,12 +15,12 @@ type Parts = Pick<BrokerParts, 'transactions' | 'groups'>
 export function addOffsetsToTxn(parts: Parts): ServedApi<typeof AddOffsetsToTxn> {
   const handle: Handler<Request, Response> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
-      return answered({ errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') })
+      return { errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') }
     }
     if (!context.authorize('read', 'group', request.groupId)) {
-      return answered({ errorCode: errorCode('GROUP_AUTHORIZATION_FAILED') })
+      return { errorCode: errorCode('GROUP_AUTHORIZATION_FAILED') }
     }
-    return inOrder(add(parts, context, request))
+    return add(parts, context, request)
   }
   return serve(AddOffsetsToTxn, handle, (_, { code }) => ({ errorCode: code }))
 }

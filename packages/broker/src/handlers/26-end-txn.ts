@@ -7,7 +7,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof EndTxn>
@@ -20,9 +20,9 @@ const EPOCHS_FROM = 5
 export function endTxn(parts: Parts): ServedApi<typeof EndTxn> {
   const handle: Handler<Request, Response> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
-      return answered({ errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') })
+      return { errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') }
     }
-    return inOrder(end(parts, context, request))
+    return end(parts, context, request)
   }
   return serve(EndTxn, handle, (_, { code }) => ({ errorCode: code }))
 }

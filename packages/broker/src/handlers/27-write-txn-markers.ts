@@ -19,8 +19,7 @@ export function writeTxnMarkers(parts: Parts): ServedApi<typeof WriteTxnMarkers>
       if (!mayAlter && !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      // The markers are in the logs when the next request of the connection is read, so that both are synced together.
-      return { ordered: null, reply: markPartitions(parts, request) }
+      return markPartitions(parts, request)
     },
     ({ markers }, { code }) => ({
       markers: markers.map(({ producerId, topics }) => ({

@@ -10,7 +10,7 @@ import type { CommitReply } from '../coordinator/group/offsets-of-groups.ts'
 import type { ClientProtocol } from '../coordinator/transaction/leader-transactions.ts'
 import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -31,13 +31,13 @@ const IDS_FROM = 6
 export function txnOffsetCommit(parts: Parts): ServedApi<typeof TxnOffsetCommit> {
   const handle: Handler<Request, Response> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
-      return inOrder(refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED'))
+      return refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     }
-    if (!context.authorize('read', 'group', request.groupId)) return inOrder(refuse('GROUP_AUTHORIZATION_FAILED'))
+    if (!context.authorize('read', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
     const checked = checkTopics({ image: parts.image(), context, byId: context.apiVersion >= IDS_FROM }, request.topics)
     const topics = permitted(checked)
-    if (topics.length === 0) return answered({ topics: merged(checked, []) })
-    return inOrder(commit(parts, context, { request: { ...request, topics }, checked }))
+    if (topics.length === 0) return { topics: merged(checked, []) }
+    return commit(parts, context, { request: { ...request, topics }, checked })
   }
   return serve(TxnOffsetCommit, handle, failedCommit, neverLogged)
 }

@@ -4,7 +4,6 @@ import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { findAcls } from '../metadata/image/acl-filters.ts'
 import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Resource = ResponseInputOf<typeof DescribeAcls>['resources'][number]
@@ -29,7 +28,7 @@ export function describeAcls(parts: Pick<BrokerParts, 'config' | 'image'>): Serv
         })
         return { resourceType, resourceName, patternType, acls: entries }
       })
-      return answered({ errorCode: 0, errorMessage: '', resources: [...resources] })
+      return { errorCode: 0, errorMessage: '', resources: [...resources] }
     },
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, resources: [] }),
   )

@@ -20,7 +20,6 @@ import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { checkAclRequest, refuseUnknown } from './request/acl-requests.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Creation = RequestOf<typeof CreateAcls>['creations'][number]
@@ -32,7 +31,7 @@ export function createAcls(parts: Parts): ServedApi<typeof CreateAcls> {
     (context, { creations }) => {
       refuseUnknown(creations.map((creation) => ({ ...creation, patternType: creation.resourcePatternType })))
       checkAclRequest(parts, context, 'alter')
-      return inOrder(create(parts.controllerAs(context), creations.map(aclOf)))
+      return create(parts.controllerAs(context), creations.map(aclOf))
     },
     ({ creations }, { code, message }) => ({
       results: creations.map(() => ({ errorCode: code, errorMessage: message })),

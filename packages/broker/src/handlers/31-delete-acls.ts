@@ -7,7 +7,6 @@ import type { ControllerClient } from '../metadata/commands/controller-client.ts
 import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Response = ResponseInputOf<typeof DeleteAcls>
@@ -19,7 +18,7 @@ export function deleteAcls(parts: Parts): ServedApi<typeof DeleteAcls> {
     (context, { filters }) => {
       refuseUnknown(filters.map(filterCodes))
       checkAclRequest(parts, context, 'alter')
-      return inOrder(remove(parts.controllerAs(context), filters))
+      return remove(parts.controllerAs(context), filters)
     },
     ({ filters }, { code, message }) => ({
       filterResults: filters.map(() => ({ errorCode: code, errorMessage: message, matchingAcls: [] })),

@@ -20,7 +20,7 @@ import {
 import { type ResourceKind, resourceKind, unauthorized, wrongBroker } from './config/config-resources.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeConfigs>
@@ -54,9 +54,9 @@ export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs>
           : failed(resource, invalid(`Unexpected resource type ${unknown.resourceType}`)),
       ),
     })
-    if (!request.includeDocumentation) return answered(describe(() => null))
+    if (!request.includeDocumentation) return describe(() => null)
     const loading = import('../config/documentation.ts')
-    return { ordered: null, reply: loading.then((module) => describe(module.documentationOf)) }
+    return loading.then((module) => describe(module.documentationOf))
   }
   return serve(DescribeConfigs, handle, ({ resources }, { code, message }) => ({
     results: resources.map(({ resourceType, resourceName }) => ({

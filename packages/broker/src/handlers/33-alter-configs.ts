@@ -6,7 +6,7 @@ import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { changeConfigs, failedChanges, SET } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type Handler, inOrder } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof AlterConfigs>
@@ -22,7 +22,7 @@ export function alterConfigs(
       configs: configs.map(({ name, value }) => ({ name, value, operation: SET })),
     }))
     const replies = changeConfigs(parts, context, { resources: changes, complete: true, validateOnly })
-    return inOrder(replies.then((responses) => ({ throttleTimeMs: 0, responses })))
+    return replies.then((responses) => ({ throttleTimeMs: 0, responses }))
   }
   return serve(AlterConfigs, handle, failedChanges)
 }

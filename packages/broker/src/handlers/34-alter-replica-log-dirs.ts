@@ -11,7 +11,6 @@ import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'logger'>
@@ -27,7 +26,7 @@ export function alterReplicaLogDirs(parts: Parts): ServedApi<typeof AlterReplica
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
       const check = new PlaceCheck(parts)
-      return answered(resultsOf(request, (wish) => errorCode(check.errorOf(wish))))
+      return resultsOf(request, (wish) => errorCode(check.errorOf(wish)))
     },
     (request, { code }) => resultsOf(request, () => code),
   )

@@ -10,7 +10,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeLogDirs>
@@ -20,14 +20,14 @@ type DirectoryAnswer = Response['results'][number]
 export function describeLogDirs(parts: Pick<BrokerParts, 'partitions' | 'config'>): ServedApi<typeof DescribeLogDirs> {
   const handle: Handler<Request, Response> = (context, request) => {
     if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return answered({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] })
+      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] }
     }
     const wanted = wantedPartitions(request)
     const results = parts.partitions.directories.map((directory) => {
       const held = parts.partitions.heldIn(directory).filter((partition) => wanted(partition))
       return { ...describe(directory, held), isCordoned: parts.config().isCordoned(directory.path) }
     })
-    return answered({ results })
+    return { results }
   }
   return serve(DescribeLogDirs, handle, (_, { code }) => ({ errorCode: code, results: [] }))
 }

@@ -8,7 +8,7 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { pauseOf } from '../metadata/commands/mutation-quota.ts'
 import { duplicates, errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { payerOf } from './request/payer.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
@@ -21,7 +21,7 @@ const STRICT_SINCE = 3
 export function createPartitions(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof CreatePartitions> {
   return serve(
     CreatePartitions,
-    (context, request) => inOrder(grow(parts, context, request)),
+    (context, request) => grow(parts, context, request),
     ({ topics }, { code, message }) => ({
       results: topics.map(({ name }) => ({ name, errorCode: code, errorMessage: message })),
     }),

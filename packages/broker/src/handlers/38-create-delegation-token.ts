@@ -4,7 +4,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { tokenHmac } from '../security/sasl/token-logins.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { checkTokenClient, principalParts, secretKeyOf, timeOfFailure } from './request/token-requests.ts'
 
@@ -19,12 +19,10 @@ export function createDelegationToken(parts: Parts): ServedApi<typeof CreateDele
       const { ownerPrincipalType: type, ownerPrincipalName: name } = request
       const owner = name ? `${type ?? 'User'}:${name}` : context.principal
       const principals = { ...principalParts(owner), ...requesterOf(context) }
-      return inOrder(
-        create(parts, { context, request, owner }).catch((error: unknown) => {
-          if (!(error instanceof ProtocolError)) throw error
-          return { ...failed(errorCode(error.error)), ...principals }
-        }),
-      )
+      return create(parts, { context, request, owner }).catch((error: unknown) => {
+        if (!(error instanceof ProtocolError)) throw error
+        return { ...failed(errorCode(error.error)), ...principals }
+      })
     },
     (_, { code }) => ({ ...failed(code), principalType: '', principalName: '' }),
   )

@@ -1,7 +1,6 @@
 /** RenewDelegationToken (39): lets a token live longer, within the time that it got at its creation. */
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { alterToken, checkTokenClient, TokenHmacs, timeOfFailure } from './request/token-requests.ts'
 
@@ -14,7 +13,7 @@ export function renewDelegationToken(
     (context, { hmac, renewPeriodMs: periodMs }) => {
       checkTokenClient(context, parts.config())
       const altered = alterToken(parts, context, { hmacs, hmac: Buffer.from(hmac), action: 'renew', periodMs })
-      return inOrder(altered.then((expiryTimestampMs) => ({ errorCode: 0, expiryTimestampMs })))
+      return altered.then((expiryTimestampMs) => ({ errorCode: 0, expiryTimestampMs }))
     },
     (_, { code }) => ({ errorCode: code, expiryTimestampMs: timeOfFailure(code) }),
   )

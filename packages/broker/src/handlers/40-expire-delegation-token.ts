@@ -1,7 +1,6 @@
 /** ExpireDelegationToken (40): sets when a token expires, or removes it at once. */
 import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation-token.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { alterToken, checkTokenClient, TokenHmacs, timeOfFailure } from './request/token-requests.ts'
 
@@ -14,7 +13,7 @@ export function expireDelegationToken(
     (context, { hmac, expiryTimePeriodMs: periodMs }) => {
       checkTokenClient(context, parts.config())
       const altered = alterToken(parts, context, { hmacs, hmac: Buffer.from(hmac), action: 'expire', periodMs })
-      return inOrder(altered.then((expiryTimestampMs) => ({ errorCode: 0, expiryTimestampMs })))
+      return altered.then((expiryTimestampMs) => ({ errorCode: 0, expiryTimestampMs }))
     },
     (_, { code }) => ({ errorCode: code, expiryTimestampMs: timeOfFailure(code) }),
   )

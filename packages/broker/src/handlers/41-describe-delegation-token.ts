@@ -7,7 +7,7 @@ import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delega
 import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
 import type { MetadataImage, TokenImage } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { checkTokenClient, principalParts, secretKeyOf, TokenHmacs } from './request/token-requests.ts'
 
@@ -26,7 +26,7 @@ export function describeDelegationToken(
       const wanted =
         owners && new Set(owners.map(({ principalType, principalName }) => `${principalType}:${principalName}`))
       const rows = visibleRows(parts.image(), context, { wanted, hmacOf: (token) => hmacs.of(token, secretKey) })
-      return inOrder(jobs.finish(rows).then((tokens) => ({ errorCode: 0, tokens })))
+      return jobs.finish(rows).then((tokens) => ({ errorCode: 0, tokens }))
     },
     (_, { code }) => ({ errorCode: code, tokens: [] }),
   )

@@ -3,7 +3,7 @@ import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { askPermitted } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
@@ -13,7 +13,7 @@ type Response = ResponseInputOf<typeof DeleteGroups>
 export function deleteGroups(parts: Pick<BrokerParts, 'shareOffsets'>): ServedApi<typeof DeleteGroups> {
   return serve(
     DeleteGroups,
-    (context, request) => inOrder(remove(parts, context, request)),
+    (context, request) => remove(parts, context, request),
     ({ groupsNames }, { code }) => ({
       results: [...new Set(groupsNames)].map((groupId) => ({ groupId, errorCode: code })),
     }),

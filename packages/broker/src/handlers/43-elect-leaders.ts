@@ -8,7 +8,7 @@ import { type ErrorName, errorCode, errorMessage, errorName, ProtocolError } fro
 import type { ElectedPartition } from '../metadata/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ElectLeaders>
@@ -17,7 +17,7 @@ type Response = ResponseInputOf<typeof ElectLeaders>
 const ELECTIONS = ['preferred', 'unclean'] as const
 
 export function electLeaders(parts: Pick<BrokerParts, 'controllerAs' | 'image'>): ServedApi<typeof ElectLeaders> {
-  return serve(ElectLeaders, (context, request) => inOrder(elect(parts, context, request)), failedReply)
+  return serve(ElectLeaders, (context, request) => elect(parts, context, request), failedReply)
 }
 
 async function elect(

@@ -6,7 +6,7 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { changeConfigs, failedChanges } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type Handler, inOrder } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof IncrementalAlterConfigs>
@@ -22,7 +22,7 @@ export function incrementalAlterConfigs(
       configs: configs.map(({ name, value, configOperation }) => ({ name, value, operation: configOperation })),
     }))
     const replies = changeConfigs(parts, context, { resources: changes, complete: false, validateOnly })
-    return inOrder(replies.then((responses) => ({ throttleTimeMs: 0, responses })))
+    return replies.then((responses) => ({ throttleTimeMs: 0, responses }))
   }
   return serve(IncrementalAlterConfigs, handle, failedChanges)
 }

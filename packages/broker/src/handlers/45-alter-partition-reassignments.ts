@@ -8,7 +8,7 @@ import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof AlterPartitionReassignments>
@@ -20,7 +20,7 @@ const FACTOR_CHANGE_SINCE = 1
 export function alterPartitionReassignments(
   parts: Pick<BrokerParts, 'controllerAs'>,
 ): ServedApi<typeof AlterPartitionReassignments> {
-  return serve(AlterPartitionReassignments, (context, request) => inOrder(alter(parts, context, request)), failedReply)
+  return serve(AlterPartitionReassignments, (context, request) => alter(parts, context, request), failedReply)
 }
 
 async function alter(

@@ -8,7 +8,7 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListPartitionReassignments>
@@ -17,7 +17,7 @@ type Response = ResponseInputOf<typeof ListPartitionReassignments>
 export function listPartitionReassignments(
   parts: Pick<BrokerParts, 'controllerAs'>,
 ): ServedApi<typeof ListPartitionReassignments> {
-  return serve(ListPartitionReassignments, (context, request) => inOrder(list(parts, context, request)), failedReply)
+  return serve(ListPartitionReassignments, (context, request) => list(parts, context, request), failedReply)
 }
 
 async function list(

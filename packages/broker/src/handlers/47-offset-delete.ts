@@ -8,7 +8,6 @@ import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { DeleteReply } from '../coordinator/group/offset-requests.ts'
 import { type CheckedTopic, checkTopics, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { refuse } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
@@ -21,9 +20,9 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
   return serve(
     OffsetDelete,
     (context, request) => {
-      if (!context.authorize('delete', 'group', request.groupId)) return inOrder(refuse('GROUP_AUTHORIZATION_FAILED'))
+      if (!context.authorize('delete', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
       const checked = checkTopics({ image: parts.image(), context, byId: false }, request.topics)
-      return inOrder(remove(parts, { ...request, topics: permitted(checked) }, checked))
+      return remove(parts, { ...request, topics: permitted(checked) }, checked)
     },
     (_, { code }) => ({ errorCode: code, topics: [] }),
   )

@@ -5,7 +5,6 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaEntityType, type QuotaName } from '@ottla/protocol/quotas.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Component = RequestOf<typeof DescribeClientQuotas>['components'][number]
@@ -38,7 +37,7 @@ export function describeClientQuotas({ image }: Pick<BrokerParts, 'image'>): Ser
         entity: typesOf(entity).map((type) => ({ entityType: type, entityName: entity[type] ?? null })),
         values: VALUE_ORDER.filter((key) => values.has(key)).map((key) => ({ key, value: values.get(key)! })),
       }))
-      return answered({ errorCode: 0, errorMessage: '', entries: [...entries] })
+      return { errorCode: 0, errorMessage: '', entries: [...entries] }
     },
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, entries: null }),
   )

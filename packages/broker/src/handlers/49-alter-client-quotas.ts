@@ -9,7 +9,6 @@ import { isAddress } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Parts = Pick<BrokerParts, 'controllerAs' | 'addressOf'>
@@ -25,12 +24,10 @@ export function alterClientQuotas(parts: Parts): ServedApi<typeof AlterClientQuo
         entity: entity.map(({ entityType, entityName }) => ({ type: entityType, name: entityName })),
         changes: ops.map(({ key, value, remove }) => ({ name: key, value: remove ? null : finite(value) })),
       }))
-      return inOrder(
-        alter({ ...parts, controller: parts.controllerAs(context) }, alterations, { validateOnly }).then(
-          (outcomes) => ({
-            entries: entries.map(({ entity }, i) => ({ entity, ...errorFields(outcomes[i]) })),
-          }),
-        ),
+      return alter({ ...parts, controller: parts.controllerAs(context) }, alterations, { validateOnly }).then(
+        (outcomes) => ({
+          entries: entries.map(({ entity }, i) => ({ entity, ...errorFields(outcomes[i]) })),
+        }),
       )
     },
     ({ entries }, { code, message }) => ({

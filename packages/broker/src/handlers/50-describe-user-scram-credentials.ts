@@ -7,7 +7,6 @@ import type { ScramUser } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { duplicates } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Result = ResponseInputOf<typeof DescribeUserScramCredentials>['results'][number]
@@ -27,7 +26,7 @@ export function describeUserScramCredentials(
       const names = asked.length === 0 ? [...known.keys()] : [...new Set(asked)]
       const results = names.map((user) => resultOf(user, twice.has(user) ? 'twice' : known.get(user)))
       // Kafka sends "" on success here, as in DescribeConfigs.
-      return answered({ errorCode: 0, errorMessage: '', results })
+      return { errorCode: 0, errorMessage: '', results }
     },
     ({ users }, { code, message }) => ({
       errorCode: code,

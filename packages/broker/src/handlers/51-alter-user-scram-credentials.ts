@@ -13,7 +13,7 @@ import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { scramUser } from '../security/sasl/scram-users.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Parts = Pick<BrokerParts, 'controllerAs' | 'image'>
@@ -27,7 +27,7 @@ export function alterUserScramCredentials(parts: Parts): ServedApi<typeof AlterU
       if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      return inOrder(alter(parts, context, [...deletions, ...upsertions]))
+      return alter(parts, context, [...deletions, ...upsertions])
     },
     ({ deletions, upsertions }, { code, message }) => ({
       results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) => ({

@@ -10,7 +10,7 @@ import type { FeatureUpdate } from '../metadata/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof UpdateFeatures>
@@ -24,7 +24,7 @@ const DONE = { errorCode: errorCode('NONE'), errorMessage: 'NONE' }
 export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof UpdateFeatures> {
   return serve(
     UpdateFeatures,
-    (context, request) => inOrder(update(parts, context, request)),
+    (context, request) => update(parts, context, request),
     (_, { code, message }) => ({ errorCode: code, errorMessage: message }),
   )
 }

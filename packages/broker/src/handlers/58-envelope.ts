@@ -29,7 +29,7 @@ import { controlsAccess, isInternalTopic } from '../metadata/image/metadata-imag
 import { CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
 import { type Access, refusalOf } from './envelope/command-rights.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof Envelope>
@@ -39,13 +39,13 @@ type Authorize = Access['authorize']
 
 export function envelope(parts: Parts): ServedApi<typeof Envelope> {
   const handle: Handler<Request, Response> = (context, { requestData, requestPrincipal }) => {
-    if (requestPrincipal !== null) return answered(introduced(parts, context, requestPrincipal))
+    if (requestPrincipal !== null) return introduced(parts, context, requestPrincipal)
     const isBrokers = context.listener === parts.config().interBrokerListenerName
     if (!isBrokers || !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return answered({ responseData: null, errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED') })
+      return { responseData: null, errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED') }
     }
     const call = decodeCall(requestData)
-    return { ordered: null, reply: replyTo(call, outcomeOf(parts, call, context.brokerId)) }
+    return replyTo(call, outcomeOf(parts, call, context.brokerId))
   }
   const served = serve(Envelope, handle, (_, { code }) => ({ responseData: null, errorCode: code }))
   return { ...served, bytesQuota: () => null }

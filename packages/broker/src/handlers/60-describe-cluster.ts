@@ -11,7 +11,7 @@ import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { controllerFor, isOnline } from './partitions/topic-partitions.ts'
 import { authorizedOperations, errorFields, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeCluster>
@@ -23,12 +23,12 @@ const ENDPOINT_CONTROLLERS = 2
 export function describeCluster(parts: Pick<BrokerParts, 'brokerId' | 'image'>): ServedApi<typeof DescribeCluster> {
   const handle: Handler<Request, Response> = (context, request) => {
     const problem = endpointProblem(request.endpointType)
-    if (problem !== null) return answered({ ...errorFields(problem), clusterId: '', brokers: [] })
+    if (problem !== null) return { ...errorFields(problem), clusterId: '', brokers: [] }
     const image = parts.image()
     const shown = [...image.brokers.values()]
       .filter((broker) => !broker.fenced || request.includeFencedBrokers)
       .sort((a, b) => a.id - b.id)
-    return answered({
+    return {
       ...errorFields(null),
       clusterId: image.clusterId,
       controllerId: isOnline(image, image.controllerId, context.listener)
@@ -41,7 +41,7 @@ export function describeCluster(parts: Pick<BrokerParts, 'brokerId' | 'image'>):
         return [{ brokerId: broker.id, host, port, rack: broker.rack, isFenced: broker.fenced }]
       }),
       clusterAuthorizedOperations: clusterOperations(context, request),
-    })
+    }
   }
   return serve(DescribeCluster, handle, (_, { code, message }) => ({
     errorCode: code,

@@ -8,7 +8,7 @@ import type { DescribedProducer } from '../log/producers/producer-state.ts'
 import { topicNameProblem } from '../metadata/image/topic-names.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions'>
@@ -16,17 +16,16 @@ type Parts = Pick<BrokerParts, 'image' | 'partitions'>
 export function describeProducers(parts: Parts): ServedApi<typeof DescribeProducers> {
   return serve(
     DescribeProducers,
-    (context, { topics }) =>
-      answered({
-        topics: topics.map(({ name, partitionIndexes }) => ({
-          name,
-          partitions: partitionIndexes.map((partitionIndex) => {
-            const known = producersOf(parts, context, { name, partitionIndex })
-            if (typeof known === 'string') return failed(partitionIndex, errorCode(known), errorMessage(known))
-            return { partitionIndex, errorCode: 0, activeProducers: known.map(shown) }
-          }),
-        })),
-      }),
+    (context, { topics }) => ({
+      topics: topics.map(({ name, partitionIndexes }) => ({
+        name,
+        partitions: partitionIndexes.map((partitionIndex) => {
+          const known = producersOf(parts, context, { name, partitionIndex })
+          if (typeof known === 'string') return failed(partitionIndex, errorCode(known), errorMessage(known))
+          return { partitionIndex, errorCode: 0, activeProducers: known.map(shown) }
+        }),
+      })),
+    }),
     ({ topics }, { code, message }) => ({
       topics: topics.map(({ name, partitionIndexes }) => ({
         name,

@@ -8,7 +8,7 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof UnregisterBroker>
@@ -17,7 +17,7 @@ type Response = ResponseInputOf<typeof UnregisterBroker>
 export function unregisterBroker(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof UnregisterBroker> {
   return serve(
     UnregisterBroker,
-    (context, request) => inOrder(unregister(parts, context, request)),
+    (context, request) => unregister(parts, context, request),
     (_, { code, message }) => ({ errorCode: code, errorMessage: message }),
   )
 }

@@ -3,7 +3,7 @@ import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transacti
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeTransactions>
@@ -14,7 +14,7 @@ type Parts = Pick<BrokerParts, 'transactions'>
 export function describeTransactions(parts: Parts): ServedApi<typeof DescribeTransactions> {
   const handle: Handler<Request, Response> = (context, { transactionalIds }) => {
     const described = transactionalIds.map((transactionalId) => describe(parts, context, transactionalId))
-    return inOrder(Promise.all(described).then((transactionStates) => ({ transactionStates })))
+    return Promise.all(described).then((transactionStates) => ({ transactionStates }))
   }
   return serve(DescribeTransactions, handle, failedReply)
 }

@@ -9,7 +9,7 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { clientPattern } from '../config.ts'
 import { TRANSACTION_STATES, type Transaction } from '../coordinator/transaction/transaction.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type Handler, inOrder, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListTransactions>
@@ -21,7 +21,7 @@ const STATES: readonly string[] = [...TRANSACTION_STATES, 'Dead', 'PrepareEpochF
 
 export function listTransactions(parts: Parts): ServedApi<typeof ListTransactions> {
   const jobs = new SlicedJobs(parts)
-  const handle: Handler<Request, Response> = (context, request) => inOrder(list({ ...parts, jobs }, context, request))
+  const handle: Handler<Request, Response> = (context, request) => list({ ...parts, jobs }, context, request)
   return serve(ListTransactions, handle, failedReply)
 }
 

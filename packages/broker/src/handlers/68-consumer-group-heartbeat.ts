@@ -4,7 +4,7 @@ import type { RequestOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../coordinator/group/consumer/consumer-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -18,12 +18,10 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
     ConsumerGroupHeartbeat,
     (context, request) => {
       const error = refusal(parts, context, request)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const caller = callerOf(context)
-      return inOrder(
-        parts.groups.ask(request.groupId, (machine, ticket, nowMs) =>
-          machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
-        ),
+      return parts.groups.ask(request.groupId, (machine, ticket, nowMs) =>
+        machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
       )
     },
     // The reply to a request that is refused here, or that the group answers with an error.

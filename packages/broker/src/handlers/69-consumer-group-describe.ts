@@ -2,7 +2,6 @@
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { describedGroups } from './request/described-groups.ts'
 import { refuse } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -13,7 +12,7 @@ export function consumerGroupDescribe({
   return serve(
     ConsumerGroupDescribe,
     (context, request) => {
-      if (!groups.speaksConsumerProtocol) return inOrder(refuse('UNSUPPORTED_VERSION'))
+      if (!groups.speaksConsumerProtocol) return refuse('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeConsumer(groupId)),
         topicsOf: ({ members }) =>
@@ -21,7 +20,7 @@ export function consumerGroupDescribe({
             [...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(({ topicName }) => topicName),
           ),
       })
-      return inOrder(described)
+      return described
     },
     ({ groupIds }, failure) => ({ groups: groupIds.map((groupId) => undescribedGroup(groupId, failure)) }),
   )

@@ -6,7 +6,6 @@ import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import { compressionNumber } from '@ottla/protocol/records/compression.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'
 
@@ -23,8 +22,8 @@ export function getTelemetrySubscriptions(
     (context, { clientInstanceId: named }) => {
       const clientInstanceId = named === ZERO_UUID ? randomUuid(parts.random) : named
       const wish = parts.clientTelemetry.ask(telemetryClient(context, clientInstanceId))
-      if (typeof wish === 'string') return answered(failed(errorCode(wish)))
-      return answered({
+      if (typeof wish === 'string') return failed(errorCode(wish))
+      return {
         errorCode: 0,
         clientInstanceId,
         subscriptionId: wish.id,
@@ -34,7 +33,7 @@ export function getTelemetrySubscriptions(
         // Whole counters need no memory of earlier pushes, which another broker may have got.
         deltaTemporality: false,
         requestedMetrics: wish.metrics,
-      })
+      }
     },
     (_, { code }) => failed(code),
   )

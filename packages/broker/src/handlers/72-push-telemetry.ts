@@ -3,7 +3,6 @@ import { PushTelemetry } from '@ottla/protocol/apis/72-push-telemetry.ts'
 import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'
 
@@ -15,10 +14,9 @@ export function pushTelemetry(parts: Pick<BrokerParts, 'clientTelemetry'>): Serv
     PushTelemetry,
     (context, request) => {
       const { clientInstanceId } = request
-      if (NO_CLIENTS.has(clientInstanceId)) return answered({ errorCode: errorCode('INVALID_REQUEST') })
+      if (NO_CLIENTS.has(clientInstanceId)) return { errorCode: errorCode('INVALID_REQUEST') }
       const pushed = parts.clientTelemetry.push(telemetryClient(context, clientInstanceId), request)
-      const reply = Promise.resolve(pushed).then((error) => ({ errorCode: error === null ? 0 : errorCode(error) }))
-      return { ordered: null, reply }
+      return Promise.resolve(pushed).then((error) => ({ errorCode: error === null ? 0 : errorCode(error) }))
     },
     (_, { code }) => ({ errorCode: code }),
     neverLogged,

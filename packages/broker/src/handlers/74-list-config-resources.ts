@@ -9,7 +9,7 @@ import { configuredNames, type MetadataImage } from '../metadata/image/metadata-
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { CONFIG_RESOURCE_TYPES, type ResourceKind, resourceKind } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler } from './request/context.ts'
+import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListConfigResources>
@@ -28,7 +28,7 @@ export function listConfigResources(parts: Pick<BrokerParts, 'image'>): ServedAp
     const configResources = wantedTypes(context.apiVersion, resourceTypes).flatMap((resourceType) =>
       namesOf(kindOf(resourceType), image).map((resourceName) => ({ resourceName, resourceType })),
     )
-    return answered({ errorCode: 0, configResources })
+    return { errorCode: 0, configResources }
   }
   return serve(ListConfigResources, handle, (_, { code }) => ({ errorCode: code, configResources: [] }))
 }

@@ -11,7 +11,7 @@ import type { Partitions } from '../partition/partitions.ts'
 import { leaderState, offlineReplicas, type SeenPartition, seenHere } from './partitions/topic-partitions.ts'
 import { authorizedOperations } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Handler, type RequestContext } from './request/context.ts'
+import type { Handler, RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DescribeTopicPartitions>
@@ -28,18 +28,18 @@ export function describeTopicPartitions(parts: Parts): ServedApi<typeof Describe
     const image = parts.image()
     const names = wantedNames(image, request)
     if (isInvalid(request, names)) {
-      return answered({ topics: request.topics.map(({ name }) => failed('INVALID_REQUEST', name)), nextCursor: null })
+      return { topics: request.topics.map(({ name }) => failed('INVALID_REQUEST', name)), nextCursor: null }
     }
     const { visible = [], hidden = [] } = Object.groupBy(names, (name) =>
       context.authorize('describe', 'topic', name) ? 'visible' : 'hidden',
     )
     const limit = Math.max(1, Math.min(request.responsePartitionLimit, parts.config().describedPartitionsMax))
     const { topics, nextCursor } = page(parts, context, { names: visible, cursor: request.cursor, limit })
-    return answered({
+    return {
       // A request for all topics gets no errors for topics that the client may not describe.
       topics: request.topics.length === 0 ? topics : [...topics, ...hidden.map(unauthorized)],
       nextCursor,
-    })
+    }
   }
   return serve(DescribeTopicPartitions, handle, ({ topics }, { code }) => ({
     topics: topics.map(({ name }) => ({ name, topicId: ZERO_UUID, errorCode: code, partitions: [] })),

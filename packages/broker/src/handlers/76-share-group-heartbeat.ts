@@ -4,7 +4,7 @@ import type { RequestOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { LEAVE_EPOCH } from '../coordinator/group/share/share-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -18,11 +18,9 @@ export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedA
     ShareGroupHeartbeat,
     (context, request) => {
       const error = refusal(parts, context, request)
-      if (error !== null) return inOrder(refuse(error))
+      if (error !== null) return refuse(error)
       const caller = callerOf(context)
-      return inOrder(
-        parts.groups.ask(request.groupId, (machine, ticket) => machine.shareHeartbeat({ request, caller, ticket })),
-      )
+      return parts.groups.ask(request.groupId, (machine, ticket) => machine.shareHeartbeat({ request, caller, ticket }))
     },
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,

@@ -2,7 +2,6 @@
 import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { describedGroups } from './request/described-groups.ts'
 import { refuse } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -11,13 +10,13 @@ export function shareGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): Ser
   return serve(
     ShareGroupDescribe,
     (context, request) => {
-      if (!groups.hasShareGroups) return inOrder(refuse('UNSUPPORTED_VERSION'))
+      if (!groups.hasShareGroups) return refuse('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeShare(groupId)),
         topicsOf: ({ members }) =>
           members.flatMap(({ assignment }) => assignment.topicPartitions.map(({ topicName }) => topicName)),
       })
-      return inOrder(described)
+      return described
     },
     ({ groupIds }, failure) => ({ groups: groupIds.map((groupId) => undescribedGroup(groupId, failure)) }),
   )

@@ -14,7 +14,7 @@ import type { SharePartition } from '../share/share-partition.ts'
 import { FINAL_EPOCH, partitionsInTurn, type ShareSession, type TopicPartitionId } from '../share/share-sessions.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type Draft, type Handled, type RequestContext } from './request/context.ts'
+import type { Draft, Handled, RequestContext } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { type AcknowledgeResult, acknowledgeAll } from './share/acknowledgements.ts'
 import { NO_LEADER, refusalOf, replyOf } from './share/share-requests.ts'
@@ -35,7 +35,7 @@ export function shareFetch(parts: Parts): ServedApi<typeof ShareFetch> {
     ShareFetch,
     (context, request) => {
       const refusal = refusalOf(parts, context, request) ?? renewalProblem(request)
-      return refusal === null ? fetch(parts, context, request) : answered(failed(refusal))
+      return refusal === null ? fetch(parts, context, request) : failed(refusal)
     },
     (_, { code }) => ({ errorCode: code, acquisitionLockTimeoutMs: 0, responses: [], nodeEndpoints: [] }),
     neverLogged,
@@ -58,7 +58,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     }))
     .filter(({ partitions }) => partitions.length > 0)
   // A new session has no records that could be acknowledged.
-  if (epoch === 0 && acknowledged.length > 0) return answered(failed('INVALID_REQUEST'))
+  if (epoch === 0 && acknowledged.length > 0) return failed('INVALID_REQUEST')
   const session = shareDelivery.sessions.fetch({
     groupId,
     memberId,
@@ -72,7 +72,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     closed: context.closed,
   })
   if (session === 'SHARE_SESSION_LIMIT_REACHED') return failedLater(parts, context, request.maxWaitMs)
-  if (typeof session === 'string') return answered(failed(session))
+  if (typeof session === 'string') return failed(session)
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
@@ -90,8 +90,8 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     const acquisitionLockTimeoutMs = shareDelivery.settings(groupId).lockMs
     return { errorCode: 0, acquisitionLockTimeoutMs, ...replyOf(parts, context, rows) }
   }
-  const reply = respond()
-  return { ordered: operation.isShort ? reply : null, reply, release: operation.release }
+  context.releaseAfterSend(operation.release)
+  return respond()
 }
 
 interface TopicRow {
@@ -203,8 +203,7 @@ function failedLater(
   const free = new AbortController()
   const endWait = shareDelivery.sessions.waitForPlace(() => free.abort())
   const waiting = pause(maxWaitMs, { timers, signal: AbortSignal.any([closed, free.signal]) })
-  const reply = waiting.finally(endWait).then(() => failed('SHARE_SESSION_LIMIT_REACHED'))
-  return { ordered: null, reply }
+  return waiting.finally(endWait).then(() => failed('SHARE_SESSION_LIMIT_REACHED'))
 }
 
 function failed(error: ErrorName): Response {

@@ -7,7 +7,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import { FINAL_EPOCH } from '../share/share-sessions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { answered, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { acknowledgeAll } from './share/acknowledgements.ts'
 import { NO_LEADER, refusalOf, replyOf } from './share/share-requests.ts'
@@ -20,9 +20,7 @@ export function shareAcknowledge(parts: Parts): ServedApi<typeof ShareAcknowledg
     ShareAcknowledge,
     (context, request) => {
       const refusal = refusalOf(parts, context, request)
-      return refusal === null
-        ? { ordered: null, reply: acknowledge(parts, context, request) }
-        : answered(failed(refusal))
+      return refusal === null ? acknowledge(parts, context, request) : failed(refusal)
     },
     (_, { code }) => ({ errorCode: code, responses: [], nodeEndpoints: [] }),
     neverLogged,

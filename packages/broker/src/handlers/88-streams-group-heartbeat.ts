@@ -12,7 +12,7 @@ import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import { isInternalTopic } from '../metadata/image/metadata-image.ts'
 import { topicNameProblem } from '../metadata/image/topic-names.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { InternalTopics } from './streams/internal-topics.ts'
@@ -25,7 +25,7 @@ export function streamsGroupHeartbeat(parts: Parts): ServedApi<typeof StreamsGro
     StreamsGroupHeartbeat,
     (context, request) => {
       const error = refusal(parts, context, request)
-      return inOrder(error === null ? beat(parts, internalTopics, { context, request }) : refuse(error))
+      return error === null ? beat(parts, internalTopics, { context, request }) : refuse(error)
     },
     (_, { code, message }) => ({
       errorCode: code,

@@ -4,7 +4,6 @@ import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import { describeStreamsGroup } from '../coordinator/group/streams/describe-streams-group.ts'
 import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder } from './request/context.ts'
 import { describedGroups } from './request/described-groups.ts'
 import { refuse } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -13,12 +12,12 @@ export function streamsGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): S
   return serve(
     StreamsGroupDescribe,
     (context, request) => {
-      if (!groups.hasStreamsGroups) return inOrder(refuse('UNSUPPORTED_VERSION'))
+      if (!groups.hasStreamsGroups) return refuse('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeStreams(groupId, describeStreamsGroup)),
         topicsOf: ({ topology }) => namedTopics({ subtopologies: topology?.subtopologies ?? [] }),
       })
-      return inOrder(described.then((reply) => ({ groups: reply.groups.map(withoutAssignor) })))
+      return described.then((reply) => ({ groups: reply.groups.map(withoutAssignor) }))
     },
     ({ groupIds }, failure) => ({
       groups: groupIds.map((groupId) => withoutAssignor(undescribedGroup(groupId, failure))),

@@ -6,7 +6,7 @@ import { type TopicPartitions, toList } from '../coordinator/group/assignors/top
 import type { DescribedShare } from '../coordinator/group/share/share-offsets.ts'
 import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type AskedGroup = RequestOf<typeof DescribeShareGroupOffsets>['groups'][number]
@@ -20,7 +20,7 @@ export function describeShareGroupOffsets(parts: Parts): ServedApi<typeof Descri
   return serve(
     DescribeShareGroupOffsets,
     (context, { groups }) =>
-      inOrder(Promise.all(groups.map((group) => describe(parts, context, group))).then((all) => ({ groups: all }))),
+      Promise.all(groups.map((group) => describe(parts, context, group))).then((all) => ({ groups: all })),
     ({ groups }, { code, message }) => ({
       groups: groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: code, errorMessage: message })),
     }),

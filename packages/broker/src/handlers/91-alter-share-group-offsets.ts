@@ -4,7 +4,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode, errorMessage, ProtocolError } from '@ottla/protocol/errors.ts'
 import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof AlterShareGroupOffsets>
@@ -14,7 +14,7 @@ type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image'>
 export function alterShareGroupOffsets(parts: Parts): ServedApi<typeof AlterShareGroupOffsets> {
   return serve(
     AlterShareGroupOffsets,
-    (context, request) => inOrder(alter(parts, context, request)),
+    (context, request) => alter(parts, context, request),
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, responses: [] }),
   )
 }

@@ -4,7 +4,7 @@ import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode, errorMessage, ProtocolError } from '@ottla/protocol/errors.ts'
 import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { inOrder, type RequestContext } from './request/context.ts'
+import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DeleteShareGroupOffsets>
@@ -16,7 +16,7 @@ const NO_OFFSETS = 'There is no offset information to delete.'
 export function deleteShareGroupOffsets(parts: Parts): ServedApi<typeof DeleteShareGroupOffsets> {
   return serve(
     DeleteShareGroupOffsets,
-    (context, request) => inOrder(remove(parts, context, request)),
+    (context, request) => remove(parts, context, request),
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, responses: [] }),
   )
 }

@@ -5,11 +5,14 @@ import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
+import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { ConnectionCloseError } from '../handlers/request/connection-close.ts'
-import type { Handled } from '../handlers/request/context.ts'
+import type { Handled, RequestContext } from '../handlers/request/context.ts'
 import { ClientIdentity } from '../handlers/request/request-context.ts'
 import type { ServedApi } from '../handlers/request/served-api.ts'
 import { allowAll } from '../security/authorizer.ts'
@@ -21,12 +24,28 @@ import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
 type Reply = ResponseInputOf<typeof Fetch>
 
-const VERSION = 12
-const EMPTY_REPLY = { responses: [] }
+const VERSION = 17
+/** A follower's fetch that extends its last one: any number of these may be in flight. */
+const PIPELINED = {
+  ...fetchRequest(),
+  replicaState: { replicaId: 2, replicaEpoch: 1 },
+  sessionEpoch: 1,
+  extendsLast: true,
+}
+/** Fits all served APIs. */
+const EMPTY_REPLY = { responses: [], topics: [] }
+
+const REQUESTS = {
+  produce: requestBytes(Produce, 9, { acks: -1, timeoutMs: 1000, topicData: [] }),
+  listOffsets: requestBytes(ListOffsets, 7, { replicaId: -1, topics: [] }),
+  consumerFetch: requestBytes(Fetch, VERSION, fetchRequest()),
+  followerFetch: requestBytes(Fetch, VERSION, { ...PIPELINED, extendsLast: false }),
+  extension: requestBytes(Fetch, VERSION, PIPELINED),
+}
 
 interface Call {
   readonly reply: Deferred<Reply | null>
-  readonly ordered: Deferred<void>
+  readonly context: RequestContext
   released: number
 }
 
@@ -38,7 +57,7 @@ class Fixture {
   readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
   readonly calls: Call[] = []
   /** How the next requests are handled: later, unless the test says otherwise. */
-  handle: (call: Call) => Handled<Reply> = ({ reply }) => ({ ordered: null, reply: reply.promise })
+  handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
   client!: RawClient
   connection!: ClientConnection
   identity!: ClientIdentity
@@ -47,15 +66,15 @@ class Fixture {
   static async open(): Promise<Fixture> {
     const fixture = new Fixture()
     const { time, logger, share } = fixture
-    const served: ServedApi[] = [
-      {
-        api: Fetch,
-        versions: Fetch.versions,
+    const served = [Produce, Fetch, ListOffsets].map(
+      (api): ServedApi => ({
+        api,
+        versions: api.versions,
         failedReply: () => EMPTY_REPLY,
-        handle: () => fixture.#called(),
+        handle: (context) => fixture.#called(context),
         mayHaveRefusals: () => false,
-      },
-    ]
+      }),
+    )
     const requests = new RequestDispatcher({ served, clock: time, timers: time, logger, clusterPartitions: () => 0 })
     const network = new MemoryNetwork({ timers: time })
     await network.join('broker').listen({
@@ -86,18 +105,28 @@ class Fixture {
     return fixture
   }
 
-  #called(): Handled<Reply> {
-    const call: Call = { reply: deferred(), ordered: deferred(), released: 0 }
+  #called(context: RequestContext): Handled<Reply> {
+    const call: Call = { reply: deferred(), context, released: 0 }
     this.calls.push(call)
-    return { release: () => void call.released++, ...this.handle(call) }
+    context.releaseAfterSend(() => void call.released++)
+    return this.handle(call)
+  }
+
+  async write(...requests: Buffer[]): Promise<void> {
+    this.client.write(Buffer.concat(requests))
+    await this.time.settle()
+  }
+
+  async answer(index: number): Promise<void> {
+    this.calls[index]!.reply.resolve(EMPTY_REPLY)
+    await this.time.settle()
   }
 
   async send(...correlationIds: number[]): Promise<void> {
     const bytes = correlationIds.map((correlationId) =>
-      requestBytes(Fetch, VERSION, fetchRequest(), { correlationId, clientId: null }),
+      requestBytes(Fetch, VERSION, PIPELINED, { correlationId, clientId: null }),
     )
-    this.client.write(Buffer.concat(bytes))
-    await this.time.settle()
+    await this.write(...bytes)
   }
 
   /** Correlation ids of the replies that have arrived, in order. */
@@ -111,7 +140,7 @@ class Fixture {
 
 function replyOf(bytes: number): Reply {
   const partition = { partitionIndex: 0, errorCode: 0, highWatermark: 0, records: [Buffer.alloc(bytes)] }
-  return { responses: [{ topic: 't', partitions: [partition] }] }
+  return { responses: [{ topicId: ZERO_UUID, partitions: [partition] }] }
 }
 
 const ids = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
@@ -159,23 +188,78 @@ test('replies leave in the order of the requests, however they become ready', as
   )
 })
 
-test('a request waits until the one before it is ordered, not until it is answered', async () => {
+test('a request starts when the one before has its reply, except for the pipelined pairs', async () => {
+  const outcomes: string[] = []
+  for (const [firstName, first] of Object.entries(REQUESTS)) {
+    for (const [secondName, second] of Object.entries(REQUESTS)) {
+      const fixture = await Fixture.open()
+      await fixture.write(first, second)
+      const isPipelined = fixture.calls.length === 2
+      await fixture.answer(0)
+      if (isPipelined) outcomes.push(`${secondName} starts behind ${firstName}`)
+      else if (fixture.client.ended) outcomes.push(`${secondName} is invalid behind ${firstName}`)
+      else assert.equal(fixture.calls.length, 2, `${secondName} starts after ${firstName}`)
+    }
+  }
+  assert.deepEqual(outcomes, [
+    'produce starts behind produce',
+    ...['followerFetch', 'extension'].flatMap((first) => [
+      `consumerFetch is invalid behind ${first}`,
+      `followerFetch is invalid behind ${first}`,
+      `extension starts behind ${first}`,
+    ]),
+  ])
+})
+
+test('a request waits for all pipelined requests before it, and those behind it wait too', async () => {
   const fixture = await Fixture.open()
-  fixture.handle = ({ reply, ordered }) => ({ ordered: ordered.promise, reply: reply.promise })
-  await fixture.send(1, 2)
-  assert.equal(fixture.calls.length, 1)
-  fixture.calls[0]!.ordered.resolve()
+  const { produce, listOffsets } = REQUESTS
+  await fixture.write(produce, produce, listOffsets, produce, produce)
+  const started = [fixture.calls.length]
+  for (const index of [1, 0, 2]) {
+    await fixture.answer(index)
+    started.push(fixture.calls.length)
+  }
+  assert.deepEqual(started, [2, 2, 3, 5])
+})
+
+test('a client that disconnects during a long poll is noticed at once', async () => {
+  const fixture = await Fixture.open()
+  await fixture.write(REQUESTS.consumerFetch)
+  fixture.client[Symbol.dispose]()
   await fixture.time.settle()
+  assert.deepEqual([fixture.calls[0]!.context.closed.aborted, fixture.closed], [true, 1])
+})
+
+test('a request that waits behind a long poll is served although its client has disconnected', async () => {
+  const fixture = await Fixture.open()
+  await fixture.write(REQUESTS.consumerFetch, REQUESTS.produce)
+  fixture.client[Symbol.dispose]()
+  await fixture.time.settle()
+  await fixture.answer(0)
+  assert.deepEqual([fixture.calls.length, fixture.closed, fixture.share.usedBytes], [2, 1, 0])
+})
+
+test('a handler can hold the next pipelined request, also if its own request has no reply', async () => {
+  const fixture = await Fixture.open()
+  const holds = [deferred<void>(), deferred<void>(), deferred<void>()]
+  fixture.handle = ({ reply, context }) => {
+    context.holdNext(holds[fixture.calls.length - 1]!.promise)
+    return fixture.calls.length === 1 ? null : reply.promise
+  }
+  await fixture.write(REQUESTS.produce, REQUESTS.produce)
+  assert.equal(fixture.calls.length, 1)
+  holds[0]!.resolve()
+  await fixture.write(REQUESTS.produce)
   assert.equal(fixture.calls.length, 2)
-  fixture.calls[1]!.ordered.reject(new Error('also an end'))
-  await fixture.send(3)
-  assert.equal(fixture.calls.length, 3)
-  assert.deepEqual(fixture.arrived(), [])
+  holds[1]!.reject(new Error('also an end'))
+  await fixture.time.settle()
+  assert.deepEqual([fixture.calls.length, fixture.arrived()], [3, []])
 })
 
 test('a request without a reply leaves no gap', async () => {
   const fixture = await Fixture.open()
-  fixture.handle = () => ({ ordered: null, reply: fixture.calls.length === 2 ? null : EMPTY_REPLY })
+  fixture.handle = () => (fixture.calls.length === 2 ? null : EMPTY_REPLY)
   await fixture.send(1, 2, 3)
   assert.deepEqual(fixture.arrived(), [1, 3])
   assert.deepEqual(
@@ -205,7 +289,7 @@ test('a client can have the maximum of requests in flight, and one more waits in
 test('a client that does not read its replies is paused at the limit, and continues when it reads', async () => {
   const fixture = await Fixture.open()
   const replyBytes = UNREAD_REPLY_BYTES_MAX / 8
-  fixture.handle = () => ({ ordered: null, reply: replyOf(replyBytes) })
+  fixture.handle = () => replyOf(replyBytes)
   fixture.client.pause()
   await fixture.send(...ids(100))
   // Eight in one turn reach the bound; what the kernel takes of them makes room for a few more.
@@ -228,9 +312,9 @@ test('a client that does not read its replies is paused at the limit, and contin
 
 test('many replies that are ready in one turn stay within the limit together', async () => {
   const fixture = await Fixture.open()
-  fixture.handle = () => ({ ordered: null, reply: replyOf(UNREAD_REPLY_BYTES_MAX / 2) })
+  fixture.handle = () => replyOf(UNREAD_REPLY_BYTES_MAX / 2)
   const bytes = ids(50).map((correlationId) =>
-    requestBytes(Fetch, VERSION, fetchRequest(), { correlationId, clientId: null }),
+    requestBytes(Fetch, VERSION, PIPELINED, { correlationId, clientId: null }),
   )
   fixture.client.pause()
   fixture.client.write(Buffer.concat(bytes))
@@ -278,7 +362,7 @@ test('a reply that cannot be encoded is released and logged, and closes the conn
   const nonsense = { responses: 'nonsense' } as unknown as Reply
   for (const late of [true, false]) {
     const fixture = await Fixture.open()
-    if (!late) fixture.handle = () => ({ ordered: null, reply: nonsense })
+    if (!late) fixture.handle = () => nonsense
     await fixture.send(1)
     fixture.calls[0]!.reply.resolve(nonsense)
     await fixture.time.settle()
@@ -290,7 +374,7 @@ test('a connection that has to close first sends earlier replies, and serves not
   const fixture = await Fixture.open()
   fixture.handle = ({ reply }) => {
     if (fixture.calls.length === 2) throw new ConnectionCloseError('acks=0 went wrong')
-    return { ordered: null, reply: reply.promise }
+    return reply.promise
   }
   await fixture.send(1, 2, 3)
   assert.deepEqual([fixture.calls.length, fixture.client.ended], [2, false])
@@ -348,7 +432,7 @@ test('a finishing connection answers the requests in flight, accepts no more and
 
 test('a client that disconnects after half a frame leaves no memory in use', async () => {
   const fixture = await Fixture.open()
-  const bytes = requestBytes(Fetch, VERSION, fetchRequest())
+  const bytes = requestBytes(Fetch, VERSION, PIPELINED)
   fixture.client.write(bytes.subarray(0, 20))
   await fixture.time.settle()
   assert.ok(fixture.share.usedBytes > 0)
@@ -359,9 +443,9 @@ test('a client that disconnects after half a frame leaves no memory in use', asy
 
 test('requests in pieces of any length are all served', async () => {
   const fixture = await Fixture.open()
-  fixture.handle = () => ({ ordered: null, reply: EMPTY_REPLY })
+  fixture.handle = () => EMPTY_REPLY
   const header = (correlationId: number) => ({ correlationId, clientId: 'pieces' })
-  const bytes = Buffer.concat(ids(20).map((id) => requestBytes(Fetch, VERSION, fetchRequest(), header(id))))
+  const bytes = Buffer.concat(ids(20).map((id) => requestBytes(Fetch, VERSION, PIPELINED, header(id))))
   for (let at = 0; at < bytes.length; at += 7) {
     fixture.client.write(bytes.subarray(at, at + 7))
     await fixture.time.settle()
@@ -373,7 +457,7 @@ test('a connection without time left in a turn is served in the next one, in ord
   const fixture = await Fixture.open()
   assert.equal(fixture.turn.isSpent(), false)
   fixture.time.stall(TURN_MS_MAX)
-  const bytes = requestBytes(Fetch, VERSION, fetchRequest(), { correlationId: 1, clientId: null })
+  const bytes = requestBytes(Fetch, VERSION, PIPELINED, { correlationId: 1, clientId: null })
   fixture.turn.rest(() => {
     assert.equal(fixture.calls.length, 0, 'Who rested before comes first')
     fixture.time.stall(TURN_MS_MAX)
@@ -389,7 +473,7 @@ test('a pause holds back the requests of one read until the last of several paus
   const fixture = await Fixture.open()
   fixture.handle = () => {
     if (fixture.calls.length === 2) for (const ms of [100, 1000, 500]) fixture.identity.pause?.(ms)
-    return { ordered: null, reply: EMPTY_REPLY }
+    return EMPTY_REPLY
   }
   await fixture.send(1, 2, 3, 4)
   assert.deepEqual(fixture.arrived(), [1, 2], 'replies leave')
@@ -411,9 +495,9 @@ test('nothing of a connection that closes during a pause is kept until the end o
 
 test('a request that arrives in part before a pause is still served, so that it does not hold memory until the end', async () => {
   const fixture = await Fixture.open()
-  fixture.handle = () => ({ ordered: null, reply: EMPTY_REPLY })
+  fixture.handle = () => EMPTY_REPLY
   const [first, second, third] = ids(3).map((correlationId) =>
-    requestBytes(Fetch, VERSION, fetchRequest(), { correlationId, clientId: 'x'.repeat(30_000) }),
+    requestBytes(Fetch, VERSION, PIPELINED, { correlationId, clientId: 'x'.repeat(30_000) }),
   ) as [Buffer, Buffer, Buffer]
   fixture.client.write(Buffer.concat([first, second.subarray(0, 20_000)]))
   await fixture.time.settle()

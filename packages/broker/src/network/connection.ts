@@ -1,10 +1,12 @@
 /**
  * One client's connection: reads requests, and sends replies in the order of the requests.
  *
- * The next request starts once the one before is ordered (see handlers/request/context.ts). So many requests of one
- * connection can wait for the disk together. Three limits bound the memory that a client can use: requests in flight, reply
- * bytes that the client has not read, and the byte budget for frames. At a limit the socket is paused, and also while the
- * turn has no time left for requests (turn-budget.ts).
+ * A request starts when all earlier ones have their replies, so that a later reply never shows an older state. The exceptions are in
+ * handlers/dispatch/pipelined-requests.ts. The socket is read until a request arrives that cannot start, so a client that disconnects
+ * during a long poll is noticed at once.
+ *
+ * Three limits bound the memory that a client can use: requests in flight, reply bytes that the client has not read, and the byte budget
+ * for frames. At a limit the socket is paused, and also while the turn has no time left for requests (turn-budget.ts).
  */
 import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -80,7 +82,12 @@ export class ClientConnection {
   /** Bytes of replies that are ready and not handed to the socket yet. */
   #unsentBytes = 0
   #flushAsked = false
-  #orderedPending = false
+  /** Requests that have started, and whose reply is not known yet. */
+  #unanswered = 0
+  /** The API whose requests may start behind the unanswered ones; null if none may. */
+  #pipelinedKey: number | null = null
+  /** Whether a handler has called `holdNext`, and its promise has not settled. */
+  #isHeld = false
   /** Whether the connection waits for time in a later turn of the event loop. */
   #isResting = false
   /** Set while a quota keeps the client waiting. */
@@ -111,6 +118,7 @@ export class ClientConnection {
       frameBytesMax: options.frameBytesMax,
       share: options.frames,
       pool: options.pool,
+      mayStart: (apiKey) => this.#unanswered === 0 || apiKey === this.#pipelinedKey,
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
@@ -168,26 +176,12 @@ export class ClientConnection {
     return this.#assembler.isTooSlow()
   }
 
-  /**
-   * Whether the client has taken hardly anything of its unread replies since the last call. Records that wait behind the reply of an
-   * earlier request count too: that may come much later, or wait for this memory itself.
-   */
+  /** Whether the client has taken hardly anything of its unread replies since the last call. */
   isUnread(): boolean {
     const before = this.#takenAtLook
     const { bufferedBytes, takenBytes } = this.#socket
-    const unreadBytes = bufferedBytes + this.#heldBackBytes
-    this.#takenAtLook = unreadBytes === 0 ? -1 : takenBytes
-    return before >= 0 && unreadBytes > 0 && takenBytes - before < unreadBytes * PROGRESS_MIN
-  }
-
-  /** Of replies that hold memory until they are sent, and wait for an earlier one. */
-  get #heldBackBytes(): number {
-    let bytes = 0
-    for (let i = this.#slotsHead; i < this.#slots.length; i++) {
-      const { reply } = this.#slots[i]!
-      if (reply && reply !== NEVER && reply.release !== null) bytes += bytesOf(reply)
-    }
-    return bytes
+    this.#takenAtLook = bufferedBytes === 0 ? -1 : takenBytes
+    return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 
   /** Whether the client should have logged in by now. */
@@ -283,9 +277,13 @@ export class ClientConnection {
     const slot: Slot = { reply: undefined }
     this.#slots.push(slot)
     try {
-      const { ordered, reply } = this.#requests.handle(this.#options.client, { buffer, start, end }, now)
-      this.#await(slot, reply)
-      if (ordered !== null) this.#awaitOrder(ordered)
+      const frame = { buffer, start, end, isPipelined: this.#unanswered > 0 }
+      const { reply, admitsNext, hold } = this.#requests.handle(this.#options.client, frame, now)
+      if (reply instanceof Promise) {
+        this.#pipelinedKey = admitsNext ? buffer.readInt16BE(start) : null
+        this.#await(slot, reply)
+      } else this.#answer(slot, reply)
+      if (hold) this.#holdUntil(hold)
     } catch (error) {
       this.#slots.pop()
       this.#refuse(error instanceof Error ? error.message : String(error))
@@ -293,21 +291,24 @@ export class ClientConnection {
     return this.#acceptsNext()
   }
 
-  #await(slot: Slot, reply: Promise<EncodedReply | null> | EncodedReply | null): void {
-    if (!(reply instanceof Promise)) return this.#answer(slot, reply)
+  #await(slot: Slot, reply: Promise<EncodedReply | null>): void {
+    this.#unanswered++
     reply.then(
-      (encoded) => this.#answer(slot, encoded),
+      (encoded) => {
+        this.#unanswered--
+        this.#answer(slot, encoded)
+      },
       (error) => this.#failed(slot, error),
     )
   }
 
-  #awaitOrder(ordered: Promise<unknown>): void {
-    this.#orderedPending = true
+  #holdUntil(hold: Promise<unknown>): void {
+    this.#isHeld = true
     const settled = () => {
-      this.#orderedPending = false
+      this.#isHeld = false
       this.#continue()
     }
-    ordered.then(settled, settled)
+    hold.then(settled, settled)
   }
 
   #answer(slot: Slot, reply: EncodedReply | null): void {
@@ -396,7 +397,7 @@ export class ClientConnection {
 
   #hasRoom(): boolean {
     return (
-      !this.#orderedPending &&
+      !this.#isHeld &&
       !this.#isResting &&
       !this.#ending &&
       !this.#closed &&

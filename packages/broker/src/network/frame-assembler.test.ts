@@ -19,6 +19,8 @@ class Fixture {
   isPaused = false
   /** Frames that the owner takes before it is busy. */
   taken = Infinity
+  /** Frames that begin with it cannot start. */
+  blockedKey: number | null = null
 
   constructor(
     options: {
@@ -33,6 +35,7 @@ class Fixture {
       frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,
       share: this.share,
       pool: this.pool,
+      mayStart: (apiKey) => apiKey !== this.blockedKey,
       frame: (buffer, start, end) => {
         this.frames.push(buffer.toString('latin1', start, end))
         this.memory = buffer
@@ -67,6 +70,26 @@ function sizeOnly(size: number): Buffer {
   prefix.writeInt32BE(size)
   return prefix
 }
+
+test('a frame that cannot start waits without bytes of the budget for its body, wherever the reads end', () => {
+  const texts = ['first', `no${'x'.repeat(300)}`, 'last']
+  const bytes = Buffer.concat(texts.map(frameOf))
+  const keyEnd = frameOf('first').length + 6
+  for (let cut = 0; cut <= bytes.length; cut++) {
+    const fixture = new Fixture()
+    fixture.blockedKey = Buffer.from('no').readInt16BE()
+    const end = Math.max(cut, keyEnd)
+    fixture.push(bytes.subarray(0, cut))
+    assert.equal(fixture.isPaused, cut >= keyEnd, `the key decides, cut at ${cut}`)
+    fixture.push(bytes.subarray(cut, end))
+    fixture.assembler.ready()
+    assert.deepEqual([fixture.frames, fixture.isPaused, fixture.assembler.isAssembling], [['first'], true, false])
+    fixture.blockedKey = null
+    fixture.assembler.ready()
+    fixture.push(bytes.subarray(end))
+    assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [texts, false, 0])
+  }
+})
 
 test('frames that are split at any byte come out whole', () => {
   const texts = ['first', 'x'.repeat(300), 'last']
@@ -261,7 +284,7 @@ test('a frame that hardly grows is found, but not one that must not continue', (
   const [holder, waiter] = [new Fixture({ share }), new Fixture({ share })]
   const look = () => [holder, waiter].map(({ assembler }) => assembler.isTooSlow())
   const bytes = frameOf('w'.repeat(8000))
-  for (const fixture of [holder, waiter]) fixture.push(bytes.subarray(0, 5))
+  for (const fixture of [holder, waiter]) fixture.push(bytes.subarray(0, 6))
   assert.deepEqual(
     [look(), look()],
     [
@@ -274,7 +297,7 @@ test('a frame that hardly grows is found, but not one that must not continue', (
     [100, false],
     [79, true],
   ] as const) {
-    holder.push(bytes.subarray(5, 5 + sent))
+    holder.push(bytes.subarray(6, 6 + sent))
     assert.deepEqual(look(), [isTooSlow, false], `${sent} bytes of 8,000`)
   }
   holder.assembler.close()
@@ -334,6 +357,7 @@ test('a connection that closes during a frame returns all memory once', () => {
       frameBytesMax: FRAME_BYTES_MAX,
       share,
       pool: new FramePool({ bytesMax: 0 }),
+      mayStart: () => true,
       frame: () => {
         assembler.close()
         return true

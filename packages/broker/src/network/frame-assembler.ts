@@ -13,6 +13,10 @@ import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 
 const SIZE_BYTES = 4
+/** A request begins with the key of its API. */
+const KEY_BYTES = 2
+/** Stands for the key of a frame that is too short to have one. */
+const NO_KEY = -1
 /** The largest frame that may exceed the budget. The fetch of a follower with 3,000 partitions has room in it. */
 const URGENT_BYTES_MAX = 128 * 1024
 /** Such frames may take the budget up to this multiple. */
@@ -22,6 +26,11 @@ export interface FrameAssemblerOptions {
   readonly frameBytesMax: number
   readonly share: FrameShare
   readonly pool: FramePool
+  /**
+   * Whether the connection takes a request of this API now. If not, the assembler stalls until `ready` is called. The frame gets no
+   * bytes of the budget meanwhile, because the wait may last as long as a long poll.
+   */
+  readonly mayStart: (apiKey: number) => boolean
   /** The connection takes one frame, in [start, end) of the buffer, and hands it on. Returns whether the next frame can follow at once. */
   readonly frame: (buffer: Buffer, start: number, end: number) => boolean
   /** The socket has to pause (true), or may continue (false). */
@@ -68,8 +77,8 @@ export class FrameAssembler {
   /** Bytes that were read but not cut into frames yet, kept while stalled: those from `#keptFrom` on. They count in the budget. */
   #kept: Buffer | null = null
   #keptFrom = 0
-  /** The size prefix of the next frame, as far as it has arrived. */
-  readonly #prefix = Buffer.alloc(SIZE_BYTES)
+  /** The size of the next frame and the first byte of its key, as far as they have arrived. */
+  readonly #prefix = Buffer.alloc(SIZE_BYTES + 1)
   #prefixFilled = 0
   /** The frame that is being assembled, its size, and how much of it has arrived. It counts in the budget. */
   #body: Buffer | null = null
@@ -186,25 +195,32 @@ export class FrameAssembler {
     const size = bytes.readInt32BE(at)
     if (!this.#accepts(size, bytes, bodyAt)) return bytes.length
     if (bodyAt + size > bytes.length) return this.#assemble(bytes, at)
+    if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : bytes.readUInt16BE(bodyAt))) return at
     this.#hand(bytes, bodyAt, bodyAt + size)
     return bodyAt + size
   }
 
   #assemble(bytes: Buffer, from: number): number {
+    if (this.#body !== null) return this.#fillBody(bytes, from)
     let at = from
-    if (this.#body === null) {
-      const copied = bytes.copy(this.#prefix, this.#prefixFilled, at, at + SIZE_BYTES - this.#prefixFilled)
-      this.#prefixFilled += copied
-      at += copied
-      if (this.#prefixFilled < SIZE_BYTES) return at
-      const size = this.#prefix.readInt32BE(0)
+    while (this.#prefixFilled < SIZE_BYTES && at < bytes.length) this.#prefix[this.#prefixFilled++] = bytes[at++]!
+    if (this.#prefixFilled < SIZE_BYTES) return at
+    const size = this.#prefix.readInt32BE(0)
+    if (this.#prefixFilled === SIZE_BYTES) {
       if (!this.#accepts(size, bytes, at)) return bytes.length
-      // Clients that use TLS may send the size by itself. What kind of request it is, the next read tells.
-      if (at === bytes.length) return at
-      const isUrgent = at + 2 <= bytes.length && this.#options.isUrgent?.(bytes.readInt16BE(at)) === true
-      if (!this.#admit(size, isUrgent)) return at
+      if (size >= KEY_BYTES && at < bytes.length) this.#prefix[this.#prefixFilled++] = bytes[at++]!
     }
+    // The key comes with the next read. Clients that use TLS may send the size by itself.
+    if (at === bytes.length) return at
+    const apiKey = size < KEY_BYTES ? NO_KEY : (this.#prefix[SIZE_BYTES]! << 8) | bytes[at]!
+    if (!this.#mayStart(apiKey) || !this.#admit(size, this.#options.isUrgent?.(apiKey) === true)) return at
     return this.#fillBody(bytes, at)
+  }
+
+  #mayStart(apiKey: number): boolean {
+    if (this.#options.mayStart(apiKey)) return true
+    this.#stall()
+    return false
   }
 
   #accepts(size: number, bytes: Buffer, bodyAt: number): boolean {
@@ -249,10 +265,11 @@ export class FrameAssembler {
   }
 
   #beginBody(): void {
-    this.#prefixFilled = 0
-    this.#bodyFilled = 0
-    this.#filledAtLook = -1
     this.#body = this.#options.pool.take(this.#bodySize)
+    this.#bodyFilled = this.#prefixFilled - SIZE_BYTES
+    if (this.#bodyFilled > 0) this.#body[0] = this.#prefix[SIZE_BYTES]!
+    this.#prefixFilled = 0
+    this.#filledAtLook = -1
   }
 
   #fillBody(bytes: Buffer, at: number): number {
@@ -275,7 +292,10 @@ export class FrameAssembler {
   }
 
   #hand(buffer: Buffer, start: number, end: number): void {
-    if (this.#options.frame(buffer, start, end) || this.#closed) return
+    if (!this.#options.frame(buffer, start, end) && !this.#closed) this.#stall()
+  }
+
+  #stall(): void {
     this.#ownerBusy = true
     this.#options.stalled(true)
   }

@@ -141,7 +141,7 @@ test('connections that could not be accepted are logged once a second', async ()
 test('a connection with half a request and no progress is closed if others wait for memory', async () => {
   await using world = await StillWorld.start({ settings: { 'connections.max.idle.ms': '-1' } })
   const [holder, other] = [await world.connect(), await world.connect()]
-  const announced = Buffer.alloc(5)
+  const announced = Buffer.alloc(6)
   announced.writeInt32BE(100 * 1024 * 1024)
   holder.write(announced)
   await world.time.run(60_000)

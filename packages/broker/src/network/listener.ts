@@ -320,14 +320,14 @@ export class BrokerListener implements AsyncDisposable {
 
   /**
    * Closes connections whose replies do not leave, while other clients wait for the memory that these hold. The process of such a
-   * client stands still, its network is gone, or it has asked for records behind a request that is answered much later.
+   * client is stalled, or its network is gone.
    */
   #closeUnread(): void {
     const areOthersWaiting = this.#options.replyBytes.waiting > 0
     for (const connection of this.#connections) {
       if (!connection.isUnread() || !areOthersWaiting) continue
       this.#options.logger.warn(
-        'Closing a connection whose client does not read its replies, or waits for an earlier one, while others wait for memory',
+        'Closing a connection whose client does not read its replies while others wait for memory',
         {
           listener: this.name,
           client: connection.address,

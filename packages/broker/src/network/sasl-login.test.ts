@@ -132,7 +132,7 @@ for (const [what, next] of [
     const logger = new MemoryLogger()
     const time = new FakeTime()
     const login = new SaslLogin({
-      requests: { handle: () => assert.fail(), refuse: () => ({ ordered: null, reply: null }) },
+      requests: { handle: () => assert.fail(), refuse: () => ({ reply: null }) },
       mechanisms: new Map([[TWO_STEPS.name, TWO_STEPS]]),
       sessionMsMax: () => 0,
       refusalDelayMs: DELAY_MS,

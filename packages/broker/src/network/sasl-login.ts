@@ -150,10 +150,10 @@ export class SaslLogin {
       const { answer } = this.#next(client, exchange, buffer.subarray(start, end))
       const size = Buffer.alloc(4)
       size.writeInt32BE(answer.length)
-      return { ordered: null, reply: { parts: [size, answer], release: null } }
+      return { reply: { parts: [size, answer], release: null } }
     } catch (error) {
       this.#log(client, exchange, error)
-      return this.#refuse({ ordered: null, reply: null })
+      return this.#refuse({ reply: null })
     }
   }
 
@@ -243,8 +243,7 @@ export class SaslLogin {
   #refuse({ reply }: Dispatched): Dispatched {
     const { timers, refusalDelayMs, refused } = this.#options
     refused()
-    const later = timers.sleep(refusalDelayMs).then(() => reply)
-    return { ordered: later, reply: later }
+    return { reply: timers.sleep(refusalDelayMs).then(() => reply) }
   }
 }
 
@@ -258,8 +257,5 @@ function read<A extends AnyApi>(api: A, reader: Reader): { header: RequestHeader
 }
 
 function encoded<A extends AnyApi>(api: A, header: RequestHeader, value: ResponseInputOf<A>): Dispatched {
-  return {
-    ordered: null,
-    reply: { parts: encodeResponse(api, header.apiVersion, header.correlationId, value), release: null },
-  }
+  return { reply: { parts: encodeResponse(api, header.apiVersion, header.correlationId, value), release: null } }
 }

@@ -12,7 +12,6 @@ import { nextTurn } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE, type WhenFull } from '../log/read-lease.ts'
-import { SMALL_BLOCK_BYTES } from '../log/segment/open-segments.ts'
 import type { WithProbes } from '../probes/probes.ts'
 import type { LogBatch } from './in-flight-records.ts'
 import { batchesWith, endOf, logBatches } from './log-batches.ts'
@@ -99,11 +98,6 @@ export class ShareFetchOperation {
       for (const one of partitions) one.unlisten(this.#wake)
       closed.removeEventListener('abort', this.#wake)
     }
-  }
-
-  /** Whether the budget is nearly used up. A connection then gets one fetch at a time. */
-  get isShort(): boolean {
-    return this.#parts.replyBytes.freeBytes < SMALL_BLOCK_BYTES * GRANT_DIVISOR
   }
 
   /** Called when the reply's bytes were sent, or when the connection has closed. */

@@ -38,6 +38,8 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     brokerId: null,
     acceptBroker: () => undefined,
     pauseFor: () => undefined,
+    holdNext: () => undefined,
+    releaseAfterSend: () => undefined,
     charge: () => undefined,
     memory: { takeNow: () => undefined, give: () => undefined },
     authorizeSomewhere: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
@@ -61,7 +63,7 @@ export async function call<A extends AnyApi>(
   const reader = new Reader(sent.subarray(LENGTH_BYTES))
   readRequestHeader(reader, () => api.flexible)
   const decoded = decodeRequestBody(api, version, reader, { trailing: 'refused' })
-  const reply = await handle({ ...contextOf(version, denied), ...client }, decoded).reply
+  const reply = await handle({ ...contextOf(version, denied), ...client }, decoded)
   assert.notEqual(reply, null)
   const answered = Buffer.concat(encodeResponse(api, version, 7, reply as ResponseInputOf<A>))
   return decodeBody(api, version, answered)

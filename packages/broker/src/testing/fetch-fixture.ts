@@ -196,11 +196,20 @@ export class FetchFixture {
   begin(asked: Asked = {}) {
     const { time } = this.log
     const { version = 12 } = asked
-    const context = { ...contextOf(version), receivedMs: time.monotonicMs(), closed: this.#aborted.signal }
-    const { ordered, reply, release } = this.#fetch.handle(context, requestOf(asked))
+    let release = (): void => {}
+    const reply = this.#fetch.handle(
+      {
+        ...contextOf(version),
+        receivedMs: time.monotonicMs(),
+        closed: this.#aborted.signal,
+        releaseAfterSend: (given) => {
+          release = given
+        },
+      },
+      requestOf(asked),
+    )
     const running = {
-      ordered,
-      release: release!,
+      release,
       response: undefined as FetchResponse | null | undefined,
       error: null as Error | null,
     }

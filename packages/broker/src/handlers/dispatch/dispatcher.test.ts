@@ -96,7 +96,7 @@ test('request_percentage counts the encoding of a reply, and what the connection
     return []
   }
   const reply = Object.defineProperty({}, 'responses', { get: slow, enumerable: true })
-  const { client, call } = fixture(() => ({ ordered: null, reply }), { clock, quotas })
+  const { client, call } = fixture(() => reply, { clock, quotas })
   client.uncountedMs = 50
   // One percent of ten seconds is 100 ms.
   assert.equal((await call(Fetch, 12, fetchRequest())).throttleTimeMs, 1000)
@@ -105,7 +105,7 @@ test('request_percentage counts the encoding of a reply, and what the connection
 
 test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every version of every API, and logged once', async () => {
   for (const late of [false, true]) {
-    const failing = () => fixture(() => (late ? { ordered: null, reply: Promise.reject(new Error('late')) } : never()))
+    const failing = () => fixture(() => (late ? Promise.reject(new Error('late')) : never()))
     for (const { api, versions } of failing().served) {
       const { logger, call } = failing()
       for (let version = versions[0]; version <= versions[1]; version++) {
@@ -184,14 +184,14 @@ test('an unknown version of ApiVersions is answered as version 0, whatever else 
 })
 
 test('a truncated frame is refused wherever it ends, and one with extra bytes is served', async () => {
-  const { dispatch } = fixture(() => ({ ordered: null, reply: { responses: [] } }))
+  const { dispatch } = fixture(() => ({ responses: [] }))
   const whole = requestBytes(Fetch, 12, fetchRequest())
   for (let end = 4; end < whole.length; end++) assert.throws(() => dispatch(whole.subarray(0, end)), `ends at ${end}`)
   assert.ok(await dispatch(Buffer.concat([whole, Buffer.alloc(9, 0xaa)])).reply)
 })
 
 test('a null client id is an empty one, and the last one is remembered', async () => {
-  const { client, dispatch } = fixture(() => ({ ordered: null, reply: { responses: [] } }))
+  const { client, dispatch } = fixture(() => ({ responses: [] }))
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: 'someone' })).reply
   assert.equal(client.clientId, 'someone')
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: null })).reply
@@ -225,7 +225,7 @@ test('the first request of an API whose code comes late keeps its bytes, and lat
   const received: unknown[] = []
   const handle: ServedApi['handle'] = (_, request) => {
     received.push(String(request['hmac']))
-    return { ordered: null, reply: { errorCode: 0, expiryTimestampMs: 0 } }
+    return { errorCode: 0, expiryTimestampMs: 0 }
   }
   const load = () => {
     loads++
@@ -234,19 +234,19 @@ test('the first request of an API whose code comes late keeps its bytes, and lat
   const { dispatch } = fixture(never, { served: [late(RenewDelegationToken, load as never)] })
   const dispatched = ['one', 'two'].map((hmac) => {
     const bytes = requestBytes(RenewDelegationToken, 2, { hmac: Buffer.from(hmac), renewPeriodMs: 0 })
-    const { ordered, reply } = dispatch(bytes, (read) => read.fill(0xee))
-    assert.ok(ordered instanceof Promise)
-    return { ordered, reply }
+    const { hold, reply } = dispatch(bytes, (read) => read.fill(0xee))
+    assert.ok(hold instanceof Promise)
+    return { hold, reply }
   })
   assert.deepEqual(received, [])
   code.resolve({ ...renewal, handle })
-  for (const { ordered, reply } of dispatched) {
-    await ordered
+  for (const { hold, reply } of dispatched) {
+    await hold
     bodyOf(await reply)
   }
   assert.deepEqual([received, loads], [['one', 'two'], 1])
-  const { ordered } = dispatch(requestBytes(RenewDelegationToken, 2, { hmac: Buffer.from('three'), renewPeriodMs: 0 }))
-  assert.deepEqual([ordered, received.at(-1)], [null, 'three'], 'now the code is there')
+  const { hold } = dispatch(requestBytes(RenewDelegationToken, 2, { hmac: Buffer.from('three'), renewPeriodMs: 0 }))
+  assert.deepEqual([hold, received.at(-1)], [null, 'three'], 'now the code is there')
 })
 
 test('if the code of an API cannot be loaded, the connection is closed, and the next request tries again', async () => {

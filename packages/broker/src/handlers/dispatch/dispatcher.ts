@@ -22,6 +22,7 @@ import type { LateApi, ServedApi } from '../request/served-api.ts'
 import { ChangeLog, isChange } from './change-log.ts'
 import { DividedRequests, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
 import { LimitedLines } from './limited-lines.ts'
+import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
 import { RefusalLog, type TopicNameOf } from './refusal-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
 
@@ -36,7 +37,10 @@ export interface EncodedReply {
 }
 
 export interface Dispatched {
-  readonly ordered: Promise<unknown> | null
+  /** Whether the connection's next request may start before `reply` is known, if it is of the same API (pipelined-requests.ts). */
+  readonly admitsNext?: boolean
+  /** No request starts until this has settled. */
+  readonly hold?: Promise<unknown> | null
   /** null: Kafka sends none. Rejects with ConnectionCloseError where Kafka answers by closing. */
   readonly reply: Promise<EncodedReply | null> | EncodedReply | null
 }
@@ -46,6 +50,8 @@ export interface Frame {
   readonly buffer: Buffer
   readonly start: number
   readonly end: number
+  /** Whether an earlier request of the connection is unanswered. */
+  readonly isPipelined?: boolean
 }
 
 export interface RequestCounters {
@@ -61,6 +67,7 @@ export interface RequestCounters {
 interface Route extends RequestCounters {
   /** Whether the log has a line for each request that was carried out. */
   readonly isChange: boolean
+  readonly pipelining: Pipelining | null
   readonly versions: VersionRange
   /** Null until the file of a LateApi is loaded. */
   served: ServedApi | null
@@ -134,6 +141,7 @@ export class RequestDispatcher {
       this.#routes[api.key] = {
         api,
         isChange: isChange(api.name),
+        pipelining: PIPELINED[api.name] ?? null,
         versions,
         served: isLate ? null : served,
         loading: null,
@@ -160,7 +168,15 @@ export class RequestDispatcher {
     const header = readRequestHeader(reader, this.#flexibleOf)
     const route = this.#route(header)
     const request = this.#read(route.api, header.apiVersion, reader)
-    if (!isLoaded(route)) return this.#onceLoaded(route, frame, (kept) => this.handle(client, kept, receivedMs))
+    if (frame.isPipelined && !route.pipelining?.mayFollow(request)) {
+      throw new Error(
+        `it has sent a ${route.api.name} request that is not valid before the response to the previous one`,
+      )
+    }
+    if (!isLoaded(route)) {
+      const loaded = this.#onceLoaded(route, frame, (kept) => this.handle(client, kept, receivedMs))
+      return { ...loaded, admitsNext: route.pipelining?.admitsNext(request) === true }
+    }
     const elements = reader.elements
     const context = new ClientRequestContext(client, { ...header, receivedMs })
     client.clientId = header.clientId
@@ -184,7 +200,7 @@ export class RequestDispatcher {
     const { api, served } = route
     const failure = { code: errorCode(error.error), message: error.message, version }
     const reply = served.failedReply(api.request.at(version).read(reader), failure)
-    return { ordered: null, reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
+    return { reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
   }
 
   /** The first request of an API waits for the file of the API, and so do later requests of its connection. */
@@ -196,13 +212,8 @@ export class RequestDispatcher {
     const reply = dispatched.then((done) => done.reply)
     // A refusal is looked at only after a delay.
     reply.catch(() => {})
-    return {
-      ordered: dispatched.then(
-        ({ ordered }) => ordered,
-        () => null,
-      ),
-      reply,
-    }
+    const hold = dispatched.then<unknown>((done) => (done.admitsNext ? done.hold : done.reply))
+    return { reply, hold: hold.catch(() => {}) }
   }
 
   async #load(route: Route): Promise<void> {
@@ -255,25 +266,27 @@ export class RequestDispatcher {
     const route = this.#routes[API_VERSIONS_KEY]
     if (key === API_VERSIONS_KEY && route !== undefined && !isServed(route, version)) {
       const parts = encodeResponse(route.api, 0, reader.int32(), unsupportedApiVersions(route.versions), this.#writer)
-      return { ordered: null, reply: { parts, release: null } }
+      return { reply: { parts, release: null } }
     }
     reader.at = start
     return null
   }
 
   #run(route: LoadedRoute, context: ClientRequestContext, call: Call): Dispatched {
-    let handled: Handled<Reply>
+    let reply: Handled<Reply>
+    let admitsNext = false
     try {
       const { client, request, elements } = call
-      const large = { served: route.served, context, client, request, elements }
       // Null for nearly all requests: they are handled as a whole.
-      handled = this.#divided.handle(large) ?? route.served.handle(context, request)
+      const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
+      admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
+      reply = divided ?? route.served.handle(context, request)
     } catch (error) {
-      handled = { ordered: null, reply: this.#failed(route, call, error) }
+      reply = this.#failed(route, call, error)
     }
-    const { ordered, reply } = handled
-    const release = handled.release ?? null
-    if (!(reply instanceof Promise)) return { ordered, reply: this.#encode(route, call, { reply, release, context }) }
+    const { hold, release } = context
+    if (!(reply instanceof Promise))
+      return { admitsNext, hold, reply: this.#encode(route, call, { reply, release, context }) }
     const encoded = reply.then(
       (value) => this.#encode(route, call, { reply: value, release, context }),
       (error) => {
@@ -283,7 +296,7 @@ export class RequestDispatcher {
     )
     // The reply may be encoded much later. The time until then is no work for this client, so its quota takes the time until now.
     call.busyMs = this.#quotas?.areAny ? this.#clock.monotonicMs() - context.receivedMs : 0
-    return { ordered, reply: encoded }
+    return { admitsNext, hold, reply: encoded }
   }
 
   #encode(route: LoadedRoute, call: Call, done: Done): EncodedReply | null {

@@ -4,6 +4,7 @@ import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
+import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import { type AnyApi, decode, encode } from '@ottla/protocol/codec.ts'
 import { decodeResponse, encodeResponse } from '@ottla/protocol/frame.ts'
 import { allowAll } from '../../security/authorizer.ts'
@@ -46,7 +47,7 @@ function fixture({ partitions = 0 } = {}) {
   const served = APIS.map((one): ServedApi => {
     const handle: ServedApi['handle'] = (context, request) => {
       turns.push(elementsIn(request))
-      return { ordered: null, reply: one.failedReply(request, { code: 0, message: '', version: context.apiVersion }) }
+      return one.failedReply(request, { code: 0, message: '', version: context.apiVersion })
     }
     return { ...one, handle }
   })
@@ -137,17 +138,24 @@ test('a group may have more members than the cluster has partitions', async () =
   assert.deepEqual(turns, [50_000])
 })
 
+test('no request is pipelined behind a divided one, because it would overtake pieces', () => {
+  const { send } = fixture()
+  const marker = { producerId: 1, producerEpoch: 0, transactionResult: true, coordinatorEpoch: 0, topics: [] }
+  const admitsNext = (length: number) =>
+    send(WriteTxnMarkers, { markers: Array.from({ length }, () => marker) }).admitsNext
+  assert.deepEqual([admitsNext(1), admitsNext(5000)], [true, false])
+})
+
 test('other clients are served between the pieces of a large request', async () => {
   const { time, turns, send } = fixture()
   const topics = Array.from({ length: 5000 }, (_, i) => ({ name: `t${i}` }))
-  const { ordered } = send(Metadata, { topics })
-  assert.ok(ordered instanceof Promise, 'later requests of the connection wait')
+  const { reply } = send(Metadata, { topics })
   assert.deepEqual(turns, [])
   time.turn()
   assert.deepEqual(turns, [1000])
   send(Metadata, { topics: [{ name: 'a' }] })
   assert.deepEqual(turns, [1000, 1])
   await time.settle()
-  await ordered
+  await reply
   assert.deepEqual(turns, [1000, 1, 1000, 1000, 1000, 1000])
 })

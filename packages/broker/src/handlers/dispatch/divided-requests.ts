@@ -15,7 +15,6 @@ import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol/codec.t
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { isPresent } from '@ottla/protocol/types.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { Handled } from '../request/context.ts'
 import type { ClientIdentity, ClientRequestContext } from '../request/request-context.ts'
 import type { ServedApi } from '../request/served-api.ts'
 
@@ -132,7 +131,7 @@ export class DividedRequests {
   }
 
   /** Null if the request is handled as a whole. Throws if the broker has too many large requests already. */
-  handle(large: LargeRequest): Handled<Reply> | null {
+  handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large
     const division = DIVISIONS[served.api.name]
     if (division === undefined || elements <= division.pieceMax) return null
@@ -143,8 +142,7 @@ export class DividedRequests {
         `too many large requests at once: this ${served.api.name} has ${elements} elements`,
       )
     }
-    const reply = this.#handleAll(large, division, pieces)
-    return { ordered: reply, reply }
+    return this.#handleAll(large, division, pieces)
   }
 
   async #handleAll(large: LargeRequest, division: Division, pieces: readonly Struct[]): Promise<Reply> {
@@ -168,9 +166,10 @@ export class DividedRequests {
     try {
       const { reply } = await this.#inOwnTurn(() => {
         const beganMs = this.#clock.monotonicMs()
-        const handled = served.handle(context, piece)
+        const reply = served.handle(context, piece)
         client.uncountedMs += this.#clock.monotonicMs() - beganMs
-        return handled
+        // In an object, so that the turn ends now, and not with the reply.
+        return { reply }
       })
       return (await reply) as Struct
     } catch (error) {

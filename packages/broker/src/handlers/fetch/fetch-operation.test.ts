@@ -28,18 +28,14 @@ test('a fetch takes at most a quarter of the free budget, so that some is left f
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('with a used-up budget one batch is still served, and one fetch of a connection at a time', async () => {
+test('with a used-up budget one batch is still served', async () => {
   const fixture = await Fixture.open()
   await fixture.append(100_000, 3)
   fixture.share.add(SHARE_BYTES + 5)
   const fetched = await fixture.fetch({ minBytes: 1_000_000, maxWaitMs: 1000 })
   assert.ok(fetched.bytes > 100_000 && fetched.bytes < 200_000, 'and does not wait for more than it can get')
-  assert.notEqual(fetched.ordered, null)
   fetched.release()
   fixture.share.remove(SHARE_BYTES + 5)
-  const free = await fixture.fetch()
-  assert.equal(free.ordered, null)
-  free.release()
 })
 
 /** Takes the replies of all fetches as they come, and returns how many there were at once at most. */

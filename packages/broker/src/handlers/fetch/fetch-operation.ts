@@ -145,11 +145,6 @@ export class FetchOperation implements PartitionFetch {
     return this.#foundBytes >= Math.min(this.request.minBytes, this.#limitBytes)
   }
 
-  /** Whether the budget is nearly used up. A connection then gets one fetch at a time, as it always does in Kafka. */
-  get isShort(): boolean {
-    return this.parts.replyBytes.freeBytes < SMALL_BLOCK_BYTES * GRANT_DIVISOR
-  }
-
   /** Called when the reply's bytes were sent, or when the connection has closed. */
   readonly release = (): void => {
     this.#released = true

@@ -1,6 +1,6 @@
 /**
  * What a handler is given and what it answers: the contract between `network/connection`, `handlers/dispatch/dispatcher` and
- * each API's file. Owns the types, and the functions that build replies.
+ * each API's file. Owns only types.
  */
 import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
@@ -34,6 +34,10 @@ export interface RequestContext {
   speakFor(caller: ToldCaller): void
   /** Reads no further request from the client for this time after the reply, in ms. The reply says so. */
   pauseFor(ms: number): void
+  /** The connection starts no request until this has settled, not even a pipelined one. Called before the handler returns. */
+  holdNext(until: Promise<unknown>): void
+  /** `release` is called once when the reply's bytes have left or the connection has closed: their memory may be used again. */
+  releaseAfterSend(release: () => void): void
   /** Another thread has worked so long for this request, in ms. The client's request quota includes this time. */
   charge(ms: number): void
   /** The client's part of the memory for requests. A handler counts here what it copies of a request and keeps for long. */
@@ -49,31 +53,16 @@ export interface RequestContext {
 }
 
 /**
- * `ordered`: the connection starts its next request once this has settled; null means that it has. `reply`: the
- * response's fields, now or later; null means that Kafka sends none (Produce with acks=0). Replies leave in the order
- * of the requests whatever the order in which they were ready.
- *
+ * The response's fields, now or later; null means that Kafka sends none (Produce with acks=0). The connection's next request starts when
+ * they are known, except for the pairs of dispatch/pipelined-requests.ts.
+ */
+export type Handled<Response> = Response | Promise<Response | null> | null
+
+/**
  * Byte fields of a request are views of the connection's read buffer, valid until the handler returns: a handler that
  * keeps them for later copies them.
  */
-export interface Handled<Response> {
-  readonly ordered: Promise<unknown> | null
-  readonly reply: Response | Promise<Response | null> | null
-  /** Called once when the reply's bytes have left or the connection has closed: what they lie in may be used again. */
-  readonly release?: () => void
-}
-
 export type Handler<Request, Response> = (context: RequestContext, request: Request) => Handled<Response>
-
-/** The answer of a handler that has nothing to wait for. */
-export function answered<Response>(reply: Response): Handled<Response> {
-  return { ordered: null, reply }
-}
-
-/** The answer of a handler whose effect later requests of the same connection must see: they wait for it. */
-export function inOrder<Response>(reply: Promise<Response>): Handled<Response> {
-  return { ordered: reply, reply }
-}
 
 /** A reply, or a part of it, that its handler has not completed yet. */
 export type Draft<Reply> = { -readonly [K in keyof Reply]: Reply[K] }

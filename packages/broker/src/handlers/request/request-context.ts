@@ -108,6 +108,8 @@ export class ClientRequestContext implements RequestContext {
   wasDenied = false
   /** How long the client must pause because of what its request has changed in the cluster. */
   pauseMs = 0
+  hold: Promise<unknown> | null = null
+  release: (() => void) | null = null
 
   constructor(client: ClientIdentity, request: { apiVersion: number; clientId: string; receivedMs: number }) {
     this.#client = client
@@ -152,6 +154,14 @@ export class ClientRequestContext implements RequestContext {
   authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean {
     return this.#client.authorizeSomewhere(operation, type)
   }
+  holdNext(until: Promise<unknown>): void {
+    this.hold = until
+  }
+
+  releaseAfterSend(release: () => void): void {
+    this.release = release
+  }
+
   pauseFor(ms: number): void {
     this.pauseMs = Math.max(this.pauseMs, ms)
   }

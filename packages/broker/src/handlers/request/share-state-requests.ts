@@ -16,8 +16,7 @@ export function serveBrokers<A extends AnyApi>(
       if (!context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      // The records are in the log when the next request of the connection is read, so that both are synced together.
-      return { ordered: null, reply: answer(request) }
+      return answer(request)
     },
     ({ topics }, { code, message }) => {
       const outcome = { errorCode: code, errorMessage: message, ...none }

@@ -115,6 +115,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   #takesExtensions = false
   /** Whether a fetch is under way to which partitions can be added. */
   #isExtensible = false
+  /** Partitions that are asking the leader for its offsets. Behind a waiting fetch, their requests would block its extensions. */
+  #resetCount = 0
   /** Whether `#extendFetches` will be called. */
   #isExtending = false
   #extensionPause: Timer | null = null
@@ -219,7 +221,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
     // The leader ends a session without partitions.
-    this.#isExtensible = this.#takesExtensions && session.isOpen && isAnyReady
+    this.#isExtensible = this.#takesExtensions && session.isOpen && isAnyReady && this.#resetCount === 0
     const isShort = isAnyWorking && !this.#isExtensible
     const maxWaitMs = isShort ? INCOMPLETE_WAIT_MS : this.#options.settings().waitMaxMs
     const answer = await this.#request(connection, { ...session.next(), maxWaitMs }).finally(() => {
@@ -323,12 +325,16 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   async #resetToLeader(partition: FollowedPartition): Promise<void> {
     const { leaderEpoch } = partition
-    const startOffset = await this.#listOffset(partition, EARLIEST_LOCAL)
-    const endOffset = await this.#listOffset(partition, LATEST)
+    this.#resetCount++
+    const [startOffset, endOffset] = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
     // The partition may follow another leader by now, to which these offsets do not apply.
     const isFollowed = this.#followed.get(partition)?.partition === partition
     if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
     await partition.followerRole.resetTo({ startOffset, endOffset })
+  }
+
+  async #leaderOffsets(partition: FollowedPartition): Promise<[start: number, end: number]> {
+    return [await this.#listOffset(partition, EARLIEST_LOCAL), await this.#listOffset(partition, LATEST)]
   }
 
   async #listOffset(partition: FollowedPartition, timestamp: number): Promise<number> {
