@@ -17,23 +17,16 @@ import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
+import { LOST_MARKER } from './partition/partition-transactions.ts'
 import type { RawClient } from './testing/raw-client.ts'
 import { batchOf, fetchOne, NOW_MS, produceError, produceRequest, StillWorld } from './testing/still-world.ts'
 
 const ID = 'app'
 const GROUP = 'group'
-/** `transaction.state.log.num.partitions` */
-const STATE_PARTITIONS = 50
 
 interface Identity {
   producerId: number
   epoch: number
-}
-
-/** The partition of `__transaction_state` with the transactional id. */
-function partitionOf(id: string): number {
-  return partitionOfKey(id, STATE_PARTITIONS)
 }
 
 async function until(world: StillWorld, ask: () => Promise<string>): Promise<string> {
@@ -90,6 +83,10 @@ async function committedOf(client: RawClient, topic = 't') {
   const { lastStableOffset: stable, highWatermark: high, abortedTransactions } = reply
   const aborted = (abortedTransactions ?? []).map(({ producerId, firstOffset }) => `${producerId} from ${firstOffset}`)
   return { stable, high, aborted, bytes: reply.records?.length ?? 0 }
+}
+
+function lostMarkersOf({ logger }: StillWorld): number {
+  return logger.lines.filter(({ level, message }) => level === 'error' && message === LOST_MARKER).length
 }
 
 test('records of a transaction are there for readers of committed records once it is committed', async () => {
@@ -253,13 +250,12 @@ test('a transaction that is never ended is aborted when its time is over', async
   assert.equal(await end(client, identity, true), 'PRODUCER_FENCED')
 })
 
-test('a partition that is away holds up readers of another no longer than a transaction may take', async () => {
+test('an unavailable partition of a committed transaction does not block the readers of another', async () => {
   await using world = await StillWorld.start()
   const client = await world.connect()
   await world.createTopic(client, 't')
   await world.createTopic(client, 'u')
   const identity = await init(world, client)
-  const { producerId } = identity
   for (const topic of ['t', 'u']) assert.equal(await write(client, identity, { topic }), 'NONE')
   const path = './data/u-0/00000000000000000000.log'
   for (let i = 0; i < 100; i++) {
@@ -267,25 +263,17 @@ test('a partition that is away holds up readers of another no longer than a tran
   }
   assert.equal(await end(client, identity, true), 'NONE')
   await world.time.run(50)
-  assert.equal(
-    await write(client, identity),
-    'NONE',
-    'the next transaction begins while a marker of the last one is missing',
-  )
-  await world.time.run(50_000)
-  assert.equal((await committedOf(client)).stable, 2)
-  await world.time.run(25_000)
-  const { stable, high, aborted } = await committedOf(client)
-  assert.deepEqual([stable, aborted], [high, [`${producerId} from 2`]])
-  assert.equal(await end(client, { ...identity }, true), 'CONCURRENT_TRANSACTIONS')
+  const rejected = write(await world.connect({ isPatient: true }), identity)
+  assert.equal(await world.time.until(rejected), 'CONCURRENT_TRANSACTIONS')
+  const { stable, high } = await committedOf(client)
+  assert.deepEqual([stable, high], [2, 2])
   world.disk.forgetFaults()
   await world.time.run(120_000)
   assert.deepEqual(
     { ...(await committedOf(client, 'u')), bytes: null },
     { stable: 2, high: 2, aborted: [], bytes: null },
   )
-  assert.equal(await end(client, { ...identity }, true), 'INVALID_PRODUCER_ID_MAPPING')
-  assert.equal(await write(client, await init(world, client)), 'NONE')
+  assert.equal(await write(client, identity), 'NONE')
 })
 
 test('operators see which transactions there are, and since when', async () => {
@@ -352,20 +340,31 @@ test('a marker decides only the transaction before it: one that has lost its own
   const marker = { producerId: identity.producerId, transactionResult: true, coordinatorEpoch: 0, topics }
   await client.ask(WriteTxnMarkers, 2, { markers: [{ ...marker, producerEpoch: 2, transactionVersion: 2 }] })
   assert.deepEqual((await committedOf(client)).aborted, [`${identity.producerId} from 0`])
+  assert.equal(lostMarkersOf(world), 1)
   const unknown = { ...marker, producerId: 7, producerEpoch: -1, transactionVersion: 2 }
   const { markers } = await client.ask(WriteTxnMarkers, 2, { markers: [unknown] })
   assert.equal(errorName(markers[0]!.topics[0]!.partitions[0]!.errorCode), 'INVALID_PRODUCER_EPOCH')
 })
 
-/**
- * A transaction is aborted in a topic with `write.caching`, and its producer commits others elsewhere, so that the coordinator forgets it.
- * Then the power fails.
- */
-async function withoutPower(afterMs: number): Promise<{ second: StillWorld; again: RawClient; identity: Identity }> {
+test('a transaction that has lost its marker is aborted before the next one begins, and an error is logged', async () => {
+  await using world = await StillWorld.start({ settings: { 'transaction.partition.verification.enable': 'false' } })
+  const client = await world.connect()
+  await world.createTopic(client, 't')
+  // Without verification a batch opens a transaction that no coordinator ends.
+  const first = await init(world, client)
+  assert.equal(await write(client, first, { version: 11 }), 'NONE')
+  const identity = await init(world, client)
+  assert.equal(await write(client, identity), 'NONE')
+  assert.equal(await end(client, identity, true), 'NONE')
+  await world.time.run(50)
+  const { stable, high, aborted } = await committedOf(client)
+  assert.deepEqual([stable, aborted, lostMarkersOf(world)], [high, [`${identity.producerId} from 0`], 1])
+})
+
+test('with write.caching a marker is on the disk before the next transaction begins', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   // With this seed the disk loses the marker if it is not synced.
-  const disk = new MemoryDisk({ random: seededRandom(3), clock: time })
-  const world = await StillWorld.start({ time, disk })
+  const world = await StillWorld.start({ time, disk: new MemoryDisk({ random: seededRandom(3), clock: time }) })
   const client = await world.connect()
   await world.createTopic(client, 't', { configs: { 'write.caching': 'true' } })
   await world.createTopic(client, 'u')
@@ -377,31 +376,26 @@ async function withoutPower(afterMs: number): Promise<{ second: StillWorld; agai
     assert.equal(await until(world, () => write(client, identity, { topic: 'u' })), 'NONE')
     assert.equal(await end(client, identity, true), 'NONE')
   }
-  await world.time.run(afterMs)
   world.disk.crash()
-  const second = await world.restart()
-  return { second, again: await second.connect(), identity }
-}
-
-test('with write.caching a marker is on the disk soon', async () => {
-  const { second, again, identity } = await withoutPower(250)
-  const { stable, high, aborted } = await committedOf(again)
+  await using second = await world.restart()
+  const { stable, high, aborted } = await committedOf(await second.connect())
   assert.deepEqual([stable, high, aborted], [2, 2, [`${identity.producerId} from 0`]])
-  await second[Symbol.asyncDispose]()
 })
 
-test('an aborted record is not committed with the next one, although a power failure has taken its marker', async () => {
-  const { second, again, identity } = await withoutPower(0)
-  assert.equal((await committedOf(again)).high, 1, 'the marker is lost')
-  assert.equal(await until(second, () => write(again, identity)), 'NONE')
-  assert.equal(await until(second, () => end(again, identity, true)), 'NONE')
-  await second.time.run(50)
-  const { stable, high, aborted } = await committedOf(again)
-  assert.deepEqual([stable, aborted], [high, [`${identity.producerId} from 0`]])
-  await second[Symbol.asyncDispose]()
+test('log.write.caching does not apply to the coordinator: no record is accepted before its transaction is durable', async () => {
+  await using world = await StillWorld.start({ settings: { 'log.write.caching': 'true' } })
+  const client = await world.connect()
+  await world.createTopic(client, 't')
+  const identity = await init(world, client)
+  world.disk.holdSyncs()
+  const written = write(await world.connect({ isPatient: true }), identity)
+  await world.time.run(100)
+  const { high } = await committedOf(client)
+  world.disk.releaseSyncs()
+  assert.deepEqual([high, await world.time.until(written)], [0, 'NONE'])
 })
 
-test('transactions of one record wait for two syncs each: that of the record, and that of the decision', async () => {
+test('transactions of one record wait for four syncs each: of their begin, the record, the decision and the marker', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   let syncMs = 0
   const syncDelay = { timers: time, delayMs: () => syncMs }
@@ -423,7 +417,7 @@ test('transactions of one record wait for two syncs each: that of the record, an
   await transact(3)
   const beganMs = time.monotonicMs()
   await transact(5)
-  assert.equal(time.monotonicMs() - beganMs, 5 * 2 * syncMs)
+  assert.equal(time.monotonicMs() - beganMs, 5 * 4 * syncMs)
   syncMs = 0
 })
 
@@ -436,16 +430,12 @@ async function startedAgain(): Promise<{ world: StillWorld; client: RawClient; i
   await write(before, identity)
   await end(before, identity, true)
   await first.time.run(50)
-  const storedAt = async () =>
-    (await fetchOne(before, { topic: '__transaction_state', partition: partitionOf(ID) })).highWatermark
-  const stored = await storedAt()
   assert.equal(await write(before, identity), 'NONE')
-  assert.equal(await storedAt(), stored, 'the coordinator has stored nothing for the second transaction')
   const world = await first.restart()
   return { world, client: await world.connect(), identity }
 }
 
-test('a transaction of which only the partition knows can be committed after a restart', async () => {
+test('an open transaction can be committed after a restart', async () => {
   const { world, client, identity } = await startedAgain()
   assert.equal(await until(world, () => end(client, identity, true)), 'NONE')
   await world.time.run(50)
@@ -454,7 +444,7 @@ test('a transaction of which only the partition knows can be committed after a r
   await world[Symbol.asyncDispose]()
 })
 
-test('a transaction of which only the partition knows is aborted after a restart if its producer does not return', async () => {
+test('an open transaction is aborted after a restart if its producer does not return', async () => {
   const { world, client, identity } = await startedAgain()
   await world.time.run(75_000)
   const { stable, high, aborted } = await committedOf(client)

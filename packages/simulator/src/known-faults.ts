@@ -5,22 +5,6 @@ const LOSS = /^(not in sync|lost|torn|unread|hanging|diverged|damaged|deleted ke
 
 export const KNOWN_FAULTS: readonly KnownFault[] = [
   {
-    name: 'torn-transaction',
-    summary:
-      'a coordinator without a session forgets a transaction that began without a record: its commit misses a partition',
-    focus: 'transactions',
-    features: ['buggify:coordinator.no-active-machine'],
-    anomaly: /^(torn|lost|hanging|stuck: .* last stable offset)/,
-  },
-  {
-    name: 'cached-marker-lost',
-    summary:
-      'with write.caching a power failure loses a marker that the coordinator does not send again: the transaction hangs',
-    focus: 'single-broker',
-    features: ['load:cached-transactions'],
-    anomaly: /^(hanging|stuck: .* last stable offset)/,
-  },
-  {
     name: 'unused-directory-removed',
     summary:
       'a broker that starts without an unused log directory leaves the ISR of all its partitions: none may have a leader',

@@ -76,6 +76,7 @@ export class Log {
   #settings: LogSettings
   /** The name of the first segment may not be durable yet. */
   #isUnnamed: boolean
+  #lastMarkerOffset = -1
   #summary: LogSummary | null = null
   /** The orderly close, once it has begun. */
   #closing: Promise<void> | null = null
@@ -166,6 +167,13 @@ export class Log {
   /** All batches below this offset are in the files. */
   get writtenOffset(): number {
     return this.#writer.writtenOffset
+  }
+  /**
+   * Whether written batches count without an fsync: with `write.caching`, unless a transaction marker waits for one. A lost marker would
+   * block `read_committed` consumers indefinitely.
+   */
+  get isCaching(): boolean {
+    return this.#settings.writeCaching && this.#lastMarkerOffset < this.syncedOffset
   }
   /** All batches below this offset are durable. */
   get syncedOffset(): number {
@@ -281,7 +289,9 @@ export class Log {
   #publish(chunk: TailChunk, { baseOffset, nowMs }: { baseOffset: number; nowMs: number }): void {
     const from = chunk.usedBytes
     this.leaderEpochs.assign(batchLeaderEpoch(chunk.buffer, from), baseOffset)
-    if (batchProducerId(chunk.buffer, from) >= 0 || isControl(batchAttributes(chunk.buffer, from))) {
+    const isMarker = isControl(batchAttributes(chunk.buffer, from))
+    if (isMarker) this.#lastMarkerOffset = baseOffset
+    if (isMarker || batchProducerId(chunk.buffer, from) >= 0) {
       const aborted = this.producers.applied(chunk.buffer, from, nowMs)
       if (aborted !== null) this.#noteAborted(aborted)
     }

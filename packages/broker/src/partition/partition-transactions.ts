@@ -13,9 +13,11 @@ import { unlessFailing } from './storage/unless-failing.ts'
 /** How long a transaction's coordinator waits for a marker to be replicated, as Kafka's `request.timeout.ms` has it. */
 export const MARKER_TIMEOUT_MS = 30_000
 
+export const LOST_MARKER =
+  'Aborted a transaction whose marker is missing in this partition, as after an unclean election. If it was committed, its records here are lost: check the data of this producer'
+
 interface TransactionalPartition {
   readonly log: Log
-  readonly rules: { readonly isDiskless: boolean }
   readonly leaderRole: LeaderRole | null
   /** Why nothing can be appended here now; null if it can. */
   readonly refusal: ErrorName | null
@@ -38,23 +40,9 @@ export class PartitionTransactions {
     return this.#epochsOf(producerId)?.coordinatorEpoch ?? -1
   }
 
-  /** Whether the producer's next transaction has begun here, behind this marker. */
+  /** Whether the producer's next transaction is open here, after this marker: see `unrecordedNext`. */
   isNextOpen({ producerId, epoch, version }: TransactionMarker): boolean {
-    return version >= 2 && this.#partition.refusal === null && this.isOpen(producerId, epoch)
-  }
-
-  /**
-   * Whether the last that is here of the producer is the marker with which this coordinator has ended its last transaction, and
-   * raised its epoch to this one.
-   */
-  isNextDue(
-    { producerId, epoch }: { readonly producerId: number; readonly epoch: number },
-    coordinatorEpoch: number,
-  ): boolean {
-    const { refusal, rules } = this.#partition
-    if (refusal !== null || rules.isDiskless || this.isOpen(producerId, epoch)) return false
-    const known = this.#epochsOf(producerId)
-    return known?.epoch === epoch && known.coordinatorEpoch === coordinatorEpoch
+    return version >= 2 && this.isOpen(producerId, epoch)
   }
 
   /**
@@ -80,7 +68,7 @@ export class PartitionTransactions {
    */
   marking(marker: TransactionMarker): TransactionMarker {
     const forgotten = marker.version >= 2 ? this.forgotten({ ...marker, epoch: marker.epoch - 1 }) : null
-    return forgotten === null ? marker : { ...marker, outcome: 'abort' }
+    return forgotten === null ? marker : { ...marker, outcome: 'abort', replacesLost: true }
   }
 
   /** Ends a producer's transaction here. `internal` where a coordinator waits for the high watermark itself. */

@@ -22,7 +22,7 @@ import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
 import { type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
 import type { AppendAnswer, AppendRequest, PartitionListener, ReadRequest } from './leader/partition-requests.ts'
-import { MARKER_TIMEOUT_MS, PartitionTransactions } from './partition-transactions.ts'
+import { LOST_MARKER, MARKER_TIMEOUT_MS, PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { Tiers } from './remote/tiers.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
@@ -296,7 +296,17 @@ export class Partition implements FollowedPartition, TieredPartition {
       scratch: this.#scratch,
       diskless: this.#tiers?.diskless ?? null,
       refusal: () => this.refusal,
+      onLostMarker: (producerId) => this.#reportLostMarker(producerId),
     })
+  }
+
+  /** Only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
+  #reportLostMarker(producerId: number): void {
+    const fields = { topic: this.topicName, partition: this.index, producerId }
+    this.whenSafe().then(
+      () => this.#logger.error(LOST_MARKER, fields),
+      () => {},
+    )
   }
 
   #openTiers(startOffset: number | null): void {

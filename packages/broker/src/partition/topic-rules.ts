@@ -27,7 +27,7 @@ export interface PartitionRules extends LeaderRules {
   readonly throttle: ThrottleRules
 }
 
-type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal'>>
+type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal' | 'name'>>
 
 export function partitionRules(broker: BrokerConfig, topic: SettingsOf): PartitionRules {
   const config = new TopicConfig(broker, topic.configs)
@@ -104,7 +104,9 @@ export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitt
     fileDeleteDelayMs: config.number('file.delete.delay.ms'),
     producerIdExpirationMs: broker.producerIdExpirationMs,
     isTiered: isTiered(topic, config),
-    writeCaching: config.boolean('write.caching'),
+    // A power failure must not lose a transaction's state and keep its records, so the broker's default does not apply to that state.
+    writeCaching:
+      config.boolean('write.caching') && (topic.name !== '__transaction_state' || topic.configs.has('write.caching')),
   }
 }
 

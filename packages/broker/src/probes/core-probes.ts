@@ -28,9 +28,6 @@ export const CORE_PROBES = {
     'transaction.prepared',
     'transaction.marker-appended',
     'transaction.markers-delivered',
-    'transaction.begun-without-record',
-    'transaction.next-found',
-    'transaction.next-overdue',
   ],
   branches: [
     'controller.commit-outcome-unknown',
@@ -41,9 +38,8 @@ export const CORE_PROBES = {
     'follower.response-dropped',
     'journal.append-refused',
     'coordinator.not-coordinator',
-    'coordinator.no-active-machine',
     'transaction.marker-response-lost',
-    'transaction.begin-with-record',
+    'transaction.repeated-marker-rejected',
   ],
   knobs: {
     'cleaner.image-age-ms': [0, 2_000],

@@ -6,7 +6,6 @@ export function agreeingTransactions(timers: Timers): LeaderTransactions {
   return new LeaderTransactions({
     enlistments: { ask: async () => 'NONE' },
     isKnownIn: () => false,
-    beginNext: () => false,
     coordinatorEpochOf: () => Number.POSITIVE_INFINITY,
     timers,
     settings: () => ({ verifies: true, retryMs: 20, retryMsMax: 100 }),

@@ -1,6 +1,6 @@
 /**
  * WriteTxnMarkers (27). Coordinators write the end of transactions into partitions. `hasNextBegun` is Ottla's own: the partition has the
- * marker, and behind it records of the producer's next transaction.
+ * marker, and after it records of the producer's next transaction, which a broker of an earlier release began without a record.
  */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, int64, string } from '../types.ts'

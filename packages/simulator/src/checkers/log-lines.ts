@@ -4,6 +4,7 @@
  */
 import { AssertionError } from '@ottla/base/assert.ts'
 import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
+import { LOST_MARKER } from '@ottla/broker/partition/partition-transactions.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { EventName, Events } from './events.ts'
 
@@ -46,6 +47,8 @@ export class LogLines {
     const { recordsRead = 0, recordsKept = 0 } = line.fields as { recordsRead?: number; recordsKept?: number }
     // Readers of the topic run during the whole simulation, so they run during this compaction too.
     if (event === 'compaction' && recordsKept < recordsRead) this.#events.count('compaction under read')
+    // No topic with transactions has an unclean election, and markers are durable with `write.caching`, too.
+    if (line.message === LOST_MARKER) this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
     const mistake = mistakeIn(line)
     if (mistake !== null) this.#anomalies.push(`mistake: broker ${id}: ${mistake}`)
   }

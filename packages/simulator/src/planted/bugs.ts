@@ -53,7 +53,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: FOLLOWER_ROLE,
-        from: '(log.settings.writeCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
+        from: '(log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
         to: 'this.cut === true && log.syncedOffset === log.logEndOffset',
       },
       {
@@ -146,12 +146,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: FOLLOWER_ROLE,
-        from: '(log.settings.writeCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
+        from: '(log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset',
         to: 'true',
       },
       {
         file: FOLLOWER_ROLE,
-        from: 'await (log.settings.writeCaching ? log.whenWritten() : log.whenSynced())',
+        from: 'await (log.isCaching ? log.whenWritten() : log.whenSynced())',
         to: 'await log.whenWritten()',
       },
     ],
@@ -261,7 +261,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LEADER_ROLE,
-        from: 'whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : null,',
+        from: 'whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
         to: 'whenSafe: null,',
       },
     ],
@@ -423,16 +423,66 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'next-transaction-waits-for-ever',
+    name: 'records-before-coordinator-commits',
     focus: 'transactions',
-    what: 'A transaction that has begun behind another one stays open while a partition of that one is away',
+    what: 'A partition accepts the records of a transaction before the coordinator has committed that it takes part',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
-        from: 'if (waitedMs > present.timeoutMs) this.#options.onNextOverdue(present)',
+        from: 'return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)',
+        to: `const decision = decideAddPartitions(present, request, { nowMs })
+    if (decision.kind === 'changed') ticket.resolve(null)
+    return this.#carryOut(decision, ticket)`,
+      },
+    ],
+  },
+  {
+    name: 'coordinator-drops-own-event',
+    focus: 'transactions',
+    what: 'A coordinator that rejects requests also drops its own event that markers are due, and nothing repeats it',
+    edits: [
+      {
+        file: 'broker/src/coordinator/transaction/transaction-coordinator.ts',
+        from: '=> this.#deliver(transaction)',
+        to: '=> void this.describe(transaction.transactionalId).then(() => this.#deliver(transaction), () => {})',
+      },
+      {
+        file: 'broker/src/coordinator/transaction/transaction-machine.ts',
+        from: 'return step({ answers: [this.#handOn(present)], timers: [this.#againLater(present)] })',
+        to: 'return step()',
+      },
+    ],
+  },
+  {
+    name: 'marker-rejected-before-commit',
+    focus: 'transactions',
+    what: 'A leader rejects a marker because of one that is not replicated yet, and the coordinator counts it as written',
+    edits: [
+      {
+        file: 'broker/src/coordinator/transaction/write-markers.ts',
+        from: "if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.whenSafe()",
         to: '',
       },
     ],
+  },
+  {
+    name: 'unavailable-partition-blocks-readers',
+    focus: 'transactions',
+    what: 'While one partition of a transaction has no leader, readers of its other partitions wait',
+    edits: [
+      {
+        file: 'broker/src/coordinator/transaction/marker-delivery.ts',
+        from: 'for (const [leader, marker] of markers) this.#enqueue(leader, marker)',
+        to: `if (leaderless.length > 0) return this.#routeLater(delivery, partitions)
+    for (const [leader, marker] of markers) this.#enqueue(leader, marker)`,
+      },
+    ],
+  },
+  {
+    name: 'cached-marker',
+    focus: 'single-broker',
+    what: 'With write.caching a marker is acknowledged before its fsync: after a power failure its transaction hangs',
+    edits: [{ file: LOG, from: ' && this.#lastMarkerOffset < this.syncedOffset', to: '' }],
   },
   {
     name: 'marker-counts-before-its-sync',

@@ -1,7 +1,6 @@
 /**
- * One partition of a transaction has no leader when the transaction is committed, and stays away for longer than a transaction may be
- * open. Its producer begins another one at the other partitions, and dies. Readers of committed records must soon get on there. Such a
- * broker is away for long, so it happens when everything has healed.
+ * One partition of a transaction has no leader when the transaction is committed. Its producer tries to begin another one at the other
+ * partitions, and dies. Readers of committed records must not wait there. This happens when everything has healed.
  */
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
@@ -9,7 +8,7 @@ import { createTopics } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { Events } from '../checkers/events.ts'
-import { TRANSACTION_TIMEOUT_MS, TransactionRequests } from './transaction-requests.ts'
+import { TransactionRequests } from './transaction-requests.ts'
 import type { Place, Workload } from './workload.ts'
 
 export interface AwayPartitionOptions {
@@ -34,8 +33,8 @@ const AWAY: Place = { topic: 'away', partition: 0 }
 const NEAR = 'near'
 /** Then clients and brokers know each other again. */
 const CALM_MS_MIN = 3_000
-/** The coordinator looks every five seconds, and its markers may need a slow sync. */
-const HELD_UP_MS_MAX = TRANSACTION_TIMEOUT_MS + 10_000
+/** The markers may need a new coordinator, and slow syncs. */
+const HELD_UP_MS_MAX = 10_000
 const LOOK_MS = 100
 const TIMEOUT_MS = 10_000
 
@@ -109,14 +108,24 @@ export class AwayPartition implements Workload {
     await stop(away)
     await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== away))
     // Where the coordinator has moved to a broker whose clock is ahead, the time of the transaction may be over.
+    let isCommitted = false
     await this.#done(async () => {
       const told = await requests.end(true)
+      isCommitted = told === 'NONE'
       return told === 'PRODUCER_FENCED' ? await requests.end(false) : told
     })
-    for (const place of others) await write(place, 'second')().catch(() => null)
+    if (isCommitted) await this.#beginNext(others.map((place) => write(place, 'second')))
     await this.#watch(others)
     await start(away, { isDiskLost: false })
     await this.#until(() => places.every((place) => leaderOf(place) >= 0 && this.#options.isStable(place)))
+  }
+
+  /** A transaction that began now could not end before the unavailable partition has its marker. */
+  async #beginNext(writes: readonly (() => Promise<ErrorName>)[]): Promise<void> {
+    for (const write of writes) {
+      if ((await write().catch(() => null)) !== 'NONE') continue
+      this.#anomalies.push('held up: a transaction has begun while a marker of the one before is missing')
+    }
   }
 
   async #watch(places: readonly Place[]): Promise<void> {

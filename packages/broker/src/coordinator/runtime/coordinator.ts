@@ -31,7 +31,7 @@ import type { WithProbes } from '../../probes/probes.ts'
 import { InternalTopic, type InternalTopicOptions } from './internal-topic.ts'
 import { MachineRunner, type RunnerEnd } from './machine-runner.ts'
 import { replay } from './replay.ts'
-import { answer, type Machine, type Operation, type StateRead, step } from './state-machine.ts'
+import { answer, type Machine, type Operation, type StateRead, type Step, step } from './state-machine.ts'
 
 /** A load that takes longer is logged, because clients had to wait for it. */
 const SLOW_LOAD_MS = 1000
@@ -172,11 +172,13 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return typeof runner === 'string' ? refused(runner) : runner.endTransaction(marker)
   }
 
-  /** The machine for a change without records, which a new coordinator finds out by itself; null where this broker has none. */
-  activeMachine(key: string): M | null {
-    if (this.#options.probes?.buggify('coordinator.no-active-machine')) return null
-    const runner = this.#runnerOf(key)
-    return typeof runner === 'string' ? null : runner.machine
+  /**
+   * Passes one of the broker's own events to the machine that has the key, also while the partition rejects requests. If no machine is
+   * loaded, the state that the event is about is gone, and the next one starts from the log.
+   */
+  notify(key: string, event: (machine: M, nowMs: number) => Step): void {
+    const partition = this.topic.partitionOf(key)
+    if (partition !== undefined) this.#tenures.get(partition.index)?.runner?.notify(event)
   }
 
   /** The machine for a read that cannot wait; null where `read` would wait or reject. */

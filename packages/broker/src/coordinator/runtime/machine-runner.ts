@@ -123,6 +123,10 @@ export class MachineRunner<M extends Machine> {
     if (this.#refusesWaiting) this.#parked.rejectAll('COORDINATOR_NOT_AVAILABLE')
   }
 
+  notify(event: (machine: M, nowMs: number) => Step): void {
+    this.#handle('event', () => event(this.machine, this.#nowMs()))
+  }
+
   /**
    * Lets the machine handle a request, and carries out the step that it returns. The promise resolves when a step, this one or
    * a later one, has an answer to the ticket, and everything that the answer shows is committed. `key` names what the reply

@@ -11,7 +11,7 @@ import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import type { BrokerConfig } from '../../config.ts'
 import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
 import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
-import { mayBeginUnstored, transactionVersion } from '../../metadata/image/features.ts'
+import { transactionVersion } from '../../metadata/image/features.ts'
 import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
@@ -62,7 +62,6 @@ export class Transactions {
     this.leader = new LeaderTransactions({
       enlistments,
       isKnownIn: (question) => this.coordinator.isKnownIn(question, question.topic, question.index),
-      beginNext: (question) => mayBeginUnstored(image().features) && this.coordinator.beginNext(question),
       coordinatorEpochOf: (transactionalId) => this.coordinator.topic.partitionOf(transactionalId)?.leaderEpoch ?? -1,
       timers,
       settings: () => ({

@@ -7,7 +7,6 @@
  * present producer id and epoch get CONCURRENT_TRANSACTIONS, as in Kafka. Only a repeated EndTxn is answered: a partition may be away
  * for long, and so long its producer would not know whether it has committed.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import {
   EPOCH_MAX,
@@ -76,8 +75,6 @@ export function decideInitProducerId(
     return { kind: 'changed', next, reply: identityOf(next) }
   }
   if (isPrepared(present)) return { kind: 'markers under way' }
-  if (expected !== null && hasLostId(present, expected))
-    return nextProducer(present, { timeoutMs, expected: identityOf(present) }, context)
   if (expected !== null && !isKnown(present, expected)) return refused('PRODUCER_FENCED')
   if (present.state === 'Ongoing') return fenceAndAbort(present, expected, context)
   return nextProducer(present, { timeoutMs, expected }, context)
@@ -87,12 +84,6 @@ export function decideInitProducerId(
 function isKnown(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   if (producerId === present.producerId) return true
   return producerId === present.previousProducerId && epoch >= EPOCH_MAX
-}
-
-/** The producer had begun a transaction that was given up: see `TransactionMachine.giveUpNext`. Nobody has the new id yet. */
-function hasLostId(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
-  const isLast = producerId === present.previousProducerId && epoch === present.lastEpoch + 1 && epoch <= EPOCH_MAX
-  return isLast && isComplete(present) && present.epoch === 0 && producerId !== present.producerId
 }
 
 function nextProducer(
@@ -202,25 +193,6 @@ export function decideAddPartitions(
 export interface PartitionPlace {
   readonly topic: string
   readonly index: number
-}
-
-/** Whether the answer to a marker of `last` would show that the next transaction has begun at this partition. */
-export function mayBeginNext(
-  last: Transaction,
-  { producerId, epoch, topic, index }: ProducerIdAndEpoch & PartitionPlace,
-): boolean {
-  const isNext = isPrepared(last) && last.version === 2 && last.nextProducerId === NO_PRODUCER_ID
-  const isIn = last.partitions.get(topic)?.has(index) === true
-  return isNext && isIn && isOwned(last, { producerId, epoch })
-}
-
-/** The producer's transaction has begun at these partitions; without any, nothing changes. */
-export function beginAt(present: Transaction, places: readonly PartitionPlace[], nowMs: number): Transaction {
-  if (places.length === 0) return present
-  const partitions = new Map<string, Set<number>>()
-  for (const { topic, index } of places) getOrInsert(partitions, topic, () => new Set()).add(index)
-  const decision = decideAddPartitions(present, { ...identityOf(present), partitions, version: 2 }, { nowMs })
-  return decision.kind === 'changed' ? decision.next : present
 }
 
 /** Whether a partition is in the producer's transaction; or why none can be. */
@@ -374,6 +346,29 @@ export function complete(present: Transaction, nowMs: number): Transaction {
   }
 }
 
+/**
+ * Brokers of an earlier release begin a transaction without a record, at partitions of the one before. This is the state to store for it
+ * once the markers of `ended` are committed; null if there is none. `openAt` has the partitions that reported it in their response.
+ */
+export function unrecordedNext(
+  ended: Transaction,
+  openAt: TransactionPartitions,
+  context: Pick<DecisionContext, 'nowMs' | 'finalized'>,
+): Transaction | null {
+  if (ended.epoch > EPOCH_MAX) return null
+  const { nowMs } = context
+  const next: Transaction = {
+    ...ended,
+    state: 'Ongoing',
+    nextProducerId: NO_PRODUCER_ID,
+    startMs: nowMs,
+    updatedMs: nowMs,
+  }
+  // A new producer id with epochs left is that release's decision to abort it. Any partition may still lack the abort marker.
+  if (ended.nextProducerId !== NO_PRODUCER_ID) return timedOut(next, context)
+  return openAt.size === 0 ? null : { ...next, partitions: openAt }
+}
+
 /** Whether a client has got this producer id and epoch, and no other one since. None gets the epoch above EPOCH_MAX. */
 function isOwned(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   return producerId === present.producerId && epoch === present.epoch && epoch <= EPOCH_MAX
@@ -396,7 +391,7 @@ function completed(outcome: EndRequest['outcome']): Transaction['state'] {
   return outcome === 'commit' ? 'CompleteCommit' : 'CompleteAbort'
 }
 
-export function hasAll(partitions: TransactionPartitions, wanted: TransactionPartitions): boolean {
+function hasAll(partitions: TransactionPartitions, wanted: TransactionPartitions): boolean {
   for (const [topic, indexes] of wanted) {
     const present = partitions.get(topic)
     for (const index of indexes) if (present?.has(index) !== true) return false

@@ -10,7 +10,6 @@ test('a late batch cannot begin a transaction again that a newer coordinator has
     // The coordinator that this broker knows has not heard yet that another one has taken over.
     enlistments: { ask: async () => 'NONE' },
     isKnownIn: () => true,
-    beginNext: () => false,
     coordinatorEpochOf: () => coordinatorEpoch,
     timers: new FakeTime({ wallMs: 0 }),
     settings: () => ({ verifies: true, retryMs: 20, retryMsMax: 100 }),

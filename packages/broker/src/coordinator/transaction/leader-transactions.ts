@@ -29,11 +29,6 @@ export interface LeaderTransactionsOptions {
   readonly enlistments: Pick<Enlistments, 'ask'>
   /** Whether this broker coordinates the transaction itself, and knows without a wait that the partition is in it. */
   readonly isKnownIn: (question: Question) => boolean
-  /**
-   * Whether this broker coordinates the transaction itself, and has begun it at the partition: see `TransactionMachine.beginNext`. The
-   * partition has the marker of the transaction before it.
-   */
-  readonly beginNext: (question: Question) => boolean
   /** The epoch of the transaction's coordinator, as far as this broker knows. */
   readonly coordinatorEpochOf: (transactionalId: string) => number
   readonly timers: Timers
@@ -63,15 +58,7 @@ export class LeaderTransactions {
   enlistAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
     if (this.#needsNone(write)) return 'none needed'
     if (this.#hasNewerCoordinator(partition, write)) return null
-    const question = questionOf(partition, write)
-    const isIn = this.#options.isKnownIn(question) || this.#beginsNext(partition, question)
-    return isIn ? partition.transactions.guard(guardOf(write)) : null
-  }
-
-  #beginsNext(partition: Partition, question: Question): boolean {
-    if (question.verifyOnly) return false
-    const coordinatorEpoch = this.#options.coordinatorEpochOf(question.transactionalId)
-    return partition.transactions.isNextDue(question, coordinatorEpoch) && this.#options.beginNext(question)
+    return this.#options.isKnownIn(questionOf(partition, write)) ? partition.transactions.guard(guardOf(write)) : null
   }
 
   /**

@@ -45,8 +45,8 @@ function world(topics: Record<string, number[]>) {
     isCoordinator: true,
     delivered: [] as string[],
     begun: [] as string[],
-    /** By partition: the epoch of the producer's next transaction, which has begun there. */
-    next: new Map<string, number>(),
+    /** The partitions where the producer's next transaction is open. */
+    next: new Set<string>(),
     /** By partition; a broker that is down answers nothing. */
     errors: new Map<string, ErrorName>(),
     down: new Set<number>(),
@@ -54,15 +54,14 @@ function world(topics: Record<string, number[]>) {
   const write = async (broker: number, { markers }: MarkersRequest) => {
     await time.sleep(1)
     if (state.down.has(broker)) throw new Error('No answer')
-    const rows = markers.map(({ producerId, producerEpoch, transactionResult, topics }) => ({
+    const rows = markers.map(({ producerId, topics }) => ({
       producerId,
       topics: topics.map(({ name, partitionIndexes }) => ({
         name,
         partitions: partitionIndexes.map((partitionIndex) => {
           const key = `${name}-${partitionIndex}`
           state.sent.push(`${key} at ${broker}`)
-          const hasNextBegun = state.next.get(key) === producerEpoch
-          if (state.next.get(key) === producerEpoch - 1 && !transactionResult) state.next.delete(key)
+          const hasNextBegun = state.next.has(key)
           return { partitionIndex, errorCode: errorCode(state.errors.get(key) ?? 'NONE'), hasNextBegun }
         }),
       })),
@@ -73,8 +72,10 @@ function world(topics: Record<string, number[]>) {
     image: () => state.image,
     write,
     isCoordinator: () => state.isCoordinator,
-    onDelivered: ({ transactionalId }) => state.delivered.push(transactionalId),
-    onNextBegun: (_, places) => state.begun.push(...places.map(({ topic, index }) => `${topic}-${index}`)),
+    onDelivered: ({ transactionalId }, nextOpenAt) => {
+      state.delivered.push(transactionalId)
+      for (const [topic, indexes] of nextOpenAt) state.begun.push(`${topic}-${[...indexes]}`)
+    },
     clock: time,
     timers: time,
     logger: new MemoryLogger(),
@@ -149,15 +150,16 @@ test('a coordinator that was replaced does not wait for partitions that are away
   assert.equal(delivery.leftOf('a'), null)
 })
 
-test('where the next transaction has begun the coordinator is told, or that transaction is aborted if it was given up', async () => {
-  const { time, state, deliver } = world({ t: [1, 1] })
-  state.next.set('t-0', 1)
+test('the partitions where the next transaction is open are reported with the last marker', async () => {
+  const { time, state, deliver } = world({ t: [1, -1] })
+  state.next.add('t-0')
+  state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
   deliver(ended('a', { t: [0, 1] }))
   await time.run(5)
+  assert.deepEqual([state.begun, state.delivered], [[], []])
+  state.image = imageOf({ t: [1, 1] })
+  await time.run(200)
   assert.deepEqual([state.begun, state.delivered], [['t-0'], ['a']])
-  deliver({ ...ended('b', { t: [0, 1] }), nextProducerId: 10 })
-  await time.run(5)
-  assert.deepEqual([state.begun, state.delivered, state.next.size], [['t-0'], ['a', 'b'], 0])
 })
 
 test('a request can wait for markers, though not for long', async () => {

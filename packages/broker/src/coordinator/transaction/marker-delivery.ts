@@ -3,12 +3,9 @@
  * a transaction does not wait for the syncs of another transaction. Further markers wait, and share the next request. Owns the
  * markers that are not written yet, and sends each again until the partition's current leader has written it.
  *
- * A partition that does not exist any more needs no marker. One that has no leader waits. If a partition knows a newer epoch of
- * the producer, it has its marker already. Kafka stops in this case, and the transaction stays prepared until the next
- * fail-over.
- *
- * The producer's next transaction may have begun at a partition before. If its producer has lost the id since (`giveUpNext` in
- * transaction-machine.ts), the partition gets another marker, which aborts it.
+ * A partition that does not exist any more needs no marker. One that has no leader waits. One that answers INVALID_PRODUCER_EPOCH has
+ * committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka stops in this case, and the
+ * transaction stays prepared.
  */
 
 import { assert } from '@ottla/base/assert.ts'
@@ -19,17 +16,11 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import type { RequestInputOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
+import { errorName } from '@ottla/protocol/errors.ts'
 import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 import type { PartitionPlace } from './decisions.ts'
-import {
-  isPrepared,
-  NO_PRODUCER_ID,
-  type Transaction,
-  type TransactionPartitions,
-  type TransactionVersion,
-} from './transaction.ts'
+import { isPrepared, type Transaction, type TransactionPartitions, type TransactionVersion } from './transaction.ts'
 
 export type MarkersRequest = RequestInputOf<typeof WriteTxnMarkers>
 export type MarkersResponse = ResponseInputOf<typeof WriteTxnMarkers>
@@ -40,10 +31,8 @@ export interface MarkerDeliveryOptions extends WithProbes {
   readonly write: (brokerId: number, request: MarkersRequest) => Promise<MarkersResponse>
   /** Whether this broker still coordinates the transactional id. */
   readonly isCoordinator: (transactionalId: string) => boolean
-  /** Called when all partitions of the transaction have their marker, or need none. */
-  readonly onDelivered: (transaction: Transaction) => void
-  /** Partitions of the transaction have had their marker before, and the producer's next transaction has begun there. */
-  readonly onNextBegun: (transaction: Transaction, places: readonly PartitionPlace[]) => void
+  /** Called when all partitions of the transaction have their marker, or need none. `nextOpenAt`: see `unrecordedNext`. */
+  readonly onDelivered: (transaction: Transaction, nextOpenAt: TransactionPartitions) => void
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
@@ -65,6 +54,7 @@ const REQUESTS_MAX = 10
 interface Delivery extends EndedTransaction {
   /** The partitions without their marker, by `partitionKey`. */
   readonly left: Map<string, PartitionPlace>
+  readonly nextOpenAt: PartitionPlace[]
   readonly beganMs: number
   readonly over: PromiseWithResolvers<void>
   isOver: boolean
@@ -74,8 +64,6 @@ interface Delivery extends EndedTransaction {
 interface Marker {
   readonly delivery: Delivery
   readonly topics: Map<string, number[]>
-  /** It aborts the next transaction of the producer, which has begun behind this one. */
-  readonly abortsNext: boolean
 }
 
 interface Destination {
@@ -111,7 +99,7 @@ export class MarkerDelivery implements Disposable {
       for (const index of indexes) left.set(partitionKey(topic, index), { topic, index })
     }
     const beganMs = this.#options.clock.monotonicMs()
-    const delivery: Delivery = { ...ended, left, beganMs, over: deferred<void>(), isOver: false }
+    const delivery: Delivery = { ...ended, left, nextOpenAt: [], beganMs, over: deferred<void>(), isOver: false }
     this.#deliveries.set(transaction.transactionalId, delivery)
     this.#options.probes?.reach('transaction.prepared')
     this.#route(delivery, [...left.values()])
@@ -120,12 +108,7 @@ export class MarkerDelivery implements Disposable {
   /** The partitions that wait for their marker; null if no markers of the transactional id are being sent. */
   leftOf(transactionalId: string): TransactionPartitions | null {
     const delivery = this.#deliveries.get(transactionalId)
-    if (delivery === undefined) return null
-    const partitions = new Map<string, Set<number>>()
-    for (const { topic, index } of delivery.left.values()) {
-      partitions.set(topic, (partitions.get(topic) ?? new Set()).add(index))
-    }
-    return partitions
+    return delivery === undefined ? null : byTopic(delivery.left.values())
   }
 
   /**
@@ -150,7 +133,7 @@ export class MarkerDelivery implements Disposable {
     for (const delivery of [...this.#deliveries.values()]) this.#remove(delivery)
   }
 
-  #route(delivery: Delivery, partitions: readonly PartitionPlace[], abortsNext = false): void {
+  #route(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
     const image = this.#options.image()
     const markers = new Map<number, Marker>()
     const leaderless: PartitionPlace[] = []
@@ -159,22 +142,22 @@ export class MarkerDelivery implements Disposable {
       if (leader === undefined) this.#marked(delivery, partition)
       else if (leader === NO_LEADER) leaderless.push(partition)
       else {
-        const marker = markers.get(leader) ?? { delivery, topics: new Map<string, number[]>(), abortsNext }
+        const marker = markers.get(leader) ?? { delivery, topics: new Map<string, number[]>() }
         markers.set(leader, marker)
         getOrInsert(marker.topics, partition.topic, () => []).push(partition.index)
       }
     }
     for (const [leader, marker] of markers) this.#enqueue(leader, marker)
-    if (leaderless.length > 0) this.#routeLater(delivery, leaderless, abortsNext)
+    if (leaderless.length > 0) this.#routeLater(delivery, leaderless)
     this.#endIfMarked(delivery)
   }
 
-  #routeLater(delivery: Delivery, partitions: readonly PartitionPlace[], abortsNext: boolean): void {
+  #routeLater(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
       // The partitions may be away for long, and would never say so.
       if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#giveUp(delivery)
-      this.#route(delivery, partitions, abortsNext)
+      this.#route(delivery, partitions)
     })
   }
 
@@ -213,36 +196,25 @@ export class MarkerDelivery implements Disposable {
   }
 
   /** The answers to the markers, in the order of the request. */
-  #heed({ delivery, topics, abortsNext }: Marker, answer: MarkersResponse['markers'][number] | undefined): void {
+  #heed({ delivery, topics }: Marker, answer: MarkersResponse['markers'][number] | undefined): void {
     if (delivery.isOver) return
-    const errors = new Map<string, ErrorName | 'next has begun'>()
+    const rows = new Map<string, { readonly errorCode: number; readonly hasNextBegun?: boolean | undefined }>()
     for (const { name, partitions } of answer?.topics ?? []) {
-      for (const { partitionIndex, errorCode, hasNextBegun = false } of partitions) {
-        errors.set(partitionKey(name, partitionIndex), hasNextBegun ? 'next has begun' : errorName(errorCode))
-      }
+      for (const row of partitions) rows.set(partitionKey(name, row.partitionIndex), row)
     }
     const again: PartitionPlace[] = []
-    const begun: PartitionPlace[] = []
     for (const [topic, indexes] of topics) {
       for (const index of indexes) {
-        const error = errors.get(partitionKey(topic, index))
+        const row = rows.get(partitionKey(topic, index))
+        const error = row && errorName(row.errorCode)
         if (error === 'TRANSACTION_COORDINATOR_FENCED') return this.#giveUp(delivery)
-        if (error === 'next has begun') begun.push({ topic, index })
-        else if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#marked(delivery, { topic, index })
+        if (row?.hasNextBegun === true) delivery.nextOpenAt.push({ topic, index })
+        if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#marked(delivery, { topic, index })
         else again.push({ topic, index })
       }
     }
-    if (again.length > 0) this.#routeLater(delivery, again, abortsNext)
-    if (begun.length > 0) this.#nextBegun(delivery, begun)
+    if (again.length > 0) this.#routeLater(delivery, again)
     this.#endIfMarked(delivery)
-  }
-
-  #nextBegun(delivery: Delivery, places: readonly PartitionPlace[]): void {
-    const { transaction } = delivery
-    this.#options.probes?.reach('transaction.next-found')
-    if (transaction.nextProducerId !== NO_PRODUCER_ID) return this.#route(delivery, places, true)
-    this.#options.onNextBegun(transaction, places)
-    for (const place of places) this.#marked(delivery, place)
   }
 
   #marked(delivery: Delivery, { topic, index }: PartitionPlace): void {
@@ -253,7 +225,7 @@ export class MarkerDelivery implements Disposable {
     if (delivery.isOver || delivery.left.size > 0) return
     this.#options.probes?.reach('transaction.markers-delivered')
     // This comes first, so that a request that waited finds the transaction complete.
-    this.#options.onDelivered(delivery.transaction)
+    this.#options.onDelivered(delivery.transaction, byTopic(delivery.nextOpenAt))
     this.#remove(delivery)
   }
 
@@ -273,16 +245,22 @@ export class MarkerDelivery implements Disposable {
   }
 }
 
-function markerRow({ delivery, topics, abortsNext }: Marker): MarkersRequest['markers'][number] {
+function markerRow({ delivery, topics }: Marker): MarkersRequest['markers'][number] {
   const { transaction, coordinatorEpoch } = delivery
   return {
     producerId: transaction.producerId,
-    producerEpoch: transaction.epoch + (abortsNext ? 1 : 0),
-    transactionResult: transaction.state === 'PrepareCommit' && !abortsNext,
+    producerEpoch: transaction.epoch,
+    transactionResult: transaction.state === 'PrepareCommit',
     topics: Array.from(topics, ([name, partitionIndexes]) => ({ name, partitionIndexes })),
     coordinatorEpoch,
     transactionVersion: transaction.version satisfies TransactionVersion,
   }
+}
+
+function byTopic(places: Iterable<PartitionPlace>): TransactionPartitions {
+  const partitions = new Map<string, Set<number>>()
+  for (const { topic, index } of places) getOrInsert(partitions, topic, () => new Set()).add(index)
+  return partitions
 }
 
 /** Topic names have no colon. */

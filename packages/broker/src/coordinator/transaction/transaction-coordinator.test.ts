@@ -12,10 +12,10 @@ import type { ControllerClient } from '../../metadata/commands/controller-client
 import { emptyImage, type MetadataImage, type TopicImage } from '../../metadata/image/metadata-image.ts'
 import { Partitions } from '../../partition/partitions.ts'
 import { LogDirectory } from '../../partition/storage/log-directories.ts'
+import type { Probes, WithProbes } from '../../probes/probes.ts'
 import { brokerConfig } from '../../testing/memory-broker.ts'
 import { noCluster } from '../../testing/no-cluster.ts'
 import type { MarkersRequest, MarkersResponse } from './marker-delivery.ts'
-import type { TransactionVersion } from './transaction.ts'
 import { TRANSACTION_TOPIC, TransactionCoordinator } from './transaction-coordinator.ts'
 
 const ID = 'app'
@@ -27,7 +27,7 @@ function topic(id: string, name: string, leader: number): TopicImage {
 }
 
 /** A coordinator with one partition. Broker 2 leads the topic `t`, and answers to markers when the test lets it. */
-async function world({ finalized = 0 }: { finalized?: TransactionVersion } = {}) {
+async function world({ probes }: WithProbes = {}) {
   const time = new FakeTime({ wallMs: 1_700_000_000_000 })
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
   const logger = new MemoryLogger()
@@ -60,7 +60,8 @@ async function world({ finalized = 0 }: { finalized?: TransactionVersion } = {})
     producerIds: { next: async () => 7 },
     config: brokerConfig,
     image: () => image,
-    finalized: () => finalized,
+    finalized: () => 0,
+    probes,
     writeMarkers: (_, { markers }: MarkersRequest) => {
       const { promise, resolve } = deferred<MarkersResponse>()
       const rows = markers.map(({ producerId }) => ({
@@ -71,18 +72,15 @@ async function world({ finalized = 0 }: { finalized?: TransactionVersion } = {})
       return promise
     },
   })
-  const publish = async (next: MetadataImage) => {
-    partitions.publish(next, brokerConfig())
-    coordinator.publish(next)
-    await time.run(100)
-  }
-  await publish(image)
+  partitions.publish(image, brokerConfig())
+  coordinator.publish(image)
+  await time.run(100)
   const done = async <T>(asked: Promise<T>): Promise<T> => {
     await time.run(1)
     return asked
   }
   const stateOf = async () => (await done(coordinator.describe(ID)))?.state
-  return { time, disk, coordinator, answers, done, stateOf, image, publish, partitions }
+  return { time, disk, coordinator, answers, done, stateOf }
 }
 
 test('a transaction is complete once its markers are written, although the disk cannot store that', async () => {
@@ -116,30 +114,22 @@ test('a new producer that meets the markers of the last transaction waits for th
   await done(coordinator[Symbol.asyncDispose]())
 })
 
-test('no transaction begins without a record before each possible successor is known to have the same log', async () => {
-  const { coordinator, done, image, publish, partitions } = await world({ finalized: 2 })
-  const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
-  const request = { transactionalId: ID, ...identity, version: 2 } as const
-  await done(coordinator.addPartitions({ ...request, partitions: new Map([['t', new Set([0])]]) }))
-  const next = {
-    transactionalId: ID,
-    topic: 't',
-    index: 0,
-    ...(await done(coordinator.end({ ...request, outcome: 'commit' }))),
+test('the last marker completes a transaction while the coordinator rejects the requests of clients', async () => {
+  let isRejecting = false
+  const probes: Probes = {
+    reach: () => {},
+    knob: () => undefined,
+    buggify: (name) => isRejecting && name === 'coordinator.not-coordinator',
   }
-  const states = image.topicsByName.get(TRANSACTION_TOPIC)!
-  const replicas = { replicas: [1, 3], isr: [1, 3], leaderEpoch: 1, partitionEpoch: 1 }
-  const replicated = { ...states, partitions: [{ ...states.partitions[0]!, ...replicas }], revision: 2 }
-  const topics = [replicated, image.topicsByName.get('t')!]
-  await publish({
-    ...image,
-    revision: 2,
-    topicsById: new Map(topics.map((one) => [one.id, one])),
-    topicsByName: new Map(topics.map((one) => [one.name, one])),
-  })
-  assert.equal(coordinator.beginNext(next), false)
-  const { leaderRole, logEndOffset: fetchOffset } = partitions.find(states.id, 0)!
-  leaderRole!.observeFollower({ replicaId: 3, brokerEpoch: 1, fetchOffset, logStartOffset: 0 })
-  assert.equal(coordinator.beginNext(next), true)
+  const { time, coordinator, answers, done, stateOf } = await world({ probes })
+  const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
+  const request = { transactionalId: ID, ...identity, version: 0 } as const
+  await done(coordinator.addPartitions({ ...request, partitions: new Map([['t', new Set([0])]]) }))
+  await done(coordinator.end({ ...request, outcome: 'commit' }))
+  isRejecting = true
+  answers[0]!()
+  await time.run(1)
+  isRejecting = false
+  assert.equal(await stateOf(), 'CompleteCommit')
   await done(coordinator[Symbol.asyncDispose]())
 })

@@ -12,7 +12,6 @@ import type {
   AddPartitionsRequest,
   EndRequest,
   InitProducerIdRequest,
-  PartitionPlace,
   ProducerIdAndEpoch,
   verifyPartitions,
 } from './decisions.ts'
@@ -56,11 +55,10 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
       expirationMs: config().int('transactional.id.expiration.ms'),
     })
     const onPrepared = (transaction: Transaction) => this.#deliver(transaction)
-    const onNextOverdue = (transaction: Transaction) => void this.#giveUpNext(transaction).catch(ignoreRefusal)
     super({
       ...options,
       topicName: TRANSACTION_TOPIC,
-      makeMachine: () => new TransactionMachine({ settings, onPrepared, onNextOverdue, probes }),
+      makeMachine: () => new TransactionMachine({ settings, onPrepared, probes }),
       settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: false }),
     })
     this.#options = options
@@ -68,9 +66,10 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
       image,
       write: writeMarkers,
       isCoordinator: (transactionalId) => this.topic.ledPartitionOf(transactionalId) !== undefined,
-      onDelivered: (transaction) => this.#complete(transaction),
-      onNextBegun: (transaction, places) =>
-        this.activeMachine(transaction.transactionalId)?.nextBegun(transaction, places),
+      onDelivered: (transaction, nextOpenAt) =>
+        this.notify(transaction.transactionalId, (machine, nowMs) =>
+          machine.markersWritten(transaction, nextOpenAt, nowMs),
+        ),
       clock,
       timers,
       logger,
@@ -110,20 +109,6 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   isKnownIn(identity: Identified<ProducerIdAndEpoch>, topic: string, index: number): boolean {
     const isIn = this.committedMachine(identity.transactionalId)?.verifyPartitions(identity)
     return typeof isIn === 'function' && isIn(topic, index)
-  }
-
-  /**
-   * As `TransactionMachine.beginNext`; false if another broker is the coordinator. Also false until the log of each possible successor is
-   * known to be this one: a successor with a later record of the transactional id would not ask where its next transaction has begun.
-   */
-  beginNext(request: Identified<ProducerIdAndEpoch & PartitionPlace>): boolean {
-    const partition = this.topic.ledPartitionOf(request.transactionalId)
-    if (partition?.leaderRole?.isKnownToSuccessors !== true) return false
-    const { clock, probes } = this.#options
-    if (probes?.buggify('transaction.begin-with-record')) return false
-    const hasBegun = this.activeMachine(request.transactionalId)?.beginNext(request, clock.wallMs()) === true
-    if (hasBegun) probes?.reach('transaction.begun-without-record')
-    return hasBegun
   }
 
   /** Resolves with the producer id and epoch of the next transaction, as soon as the decision is stored. */
@@ -185,27 +170,6 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     // If another broker has become the coordinator, it sends the markers.
     if (partition !== undefined) this.#markers.deliver({ transaction, coordinatorEpoch: partition.leaderEpoch })
   }
-
-  #complete(transaction: Transaction): void {
-    const told = this.ask<null>(transaction.transactionalId, (machine, ticket, nowMs) =>
-      machine.completed(transaction, ticket, nowMs),
-    )
-    // Another coordinator loads the transaction, and sends the markers again.
-    told.catch(ignoreRefusal)
-  }
-
-  /** If it fails, the machine asks for it again. */
-  async #giveUpNext(transaction: Transaction): Promise<void> {
-    this.#options.probes?.reach('transaction.next-overdue')
-    const newProducerId = await this.#options.producerIds.next()
-    await this.ask<null>(transaction.transactionalId, (machine, ticket) =>
-      machine.giveUpNext({ transaction, newProducerId }, ticket),
-    )
-  }
-}
-
-function ignoreRefusal(error: unknown): void {
-  if (!(error instanceof ProtocolError)) throw error
 }
 
 /** A read that waits until everything is replicated that the machine shows. */

@@ -3,8 +3,14 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base/random.ts'
 import { eachSeed } from '@ottla/base/seeds.ts'
 import type { Step, Ticket } from '../runtime/state-machine.ts'
-import type { PartitionPlace, ProducerIdAndEpoch } from './decisions.ts'
-import { EPOCH_MAX, type Transaction, type TransactionVersion, transactionRecord } from './transaction.ts'
+import type { ProducerIdAndEpoch } from './decisions.ts'
+import {
+  EPOCH_MAX,
+  NO_PARTITIONS,
+  type Transaction,
+  type TransactionVersion,
+  transactionRecord,
+} from './transaction.ts'
 import { TransactionMachine } from './transaction-machine.ts'
 
 const SETTINGS = { finalized: 2, timeoutCheckMs: 10_000, expiryCheckMs: 3_600_000, expirationMs: 1_000_000 } as const
@@ -12,7 +18,6 @@ const SETTINGS = { finalized: 2, timeoutCheckMs: 10_000, expiryCheckMs: 3_600_00
 /** A machine whose records are replicated at once, and a log from which the next one is loaded. */
 class World {
   readonly prepared: Transaction[] = []
-  readonly overdue: Transaction[] = []
   readonly log: Step['records'][number][] = []
   readonly timers = new Map<string, Step['timers'][number]>()
   machine = this.#newMachine()
@@ -22,7 +27,6 @@ class World {
     return new TransactionMachine({
       settings: () => SETTINGS,
       onPrepared: (transaction) => this.prepared.push(transaction),
-      onNextOverdue: (transaction) => this.overdue.push(transaction),
     })
   }
 
@@ -64,12 +68,9 @@ class World {
     return this.ask((ticket) => this.machine.end(request, ticket as never, this.nowMs))
   }
 
-  /** `begun`: where the next transaction had begun before. */
-  markersWritten(begun: readonly PartitionPlace[] = []): void {
-    for (const transaction of this.prepared.splice(0)) {
-      if (begun.length > 0) this.machine.nextBegun(transaction, begun)
-      this.ask((ticket) => this.machine.completed(transaction, ticket as never, this.nowMs))
-    }
+  markersWritten(nextOpenAt = NO_PARTITIONS): void {
+    for (const transaction of this.prepared.splice(0))
+      this.run(this.machine.markersWritten(transaction, nextOpenAt, this.nowMs))
   }
 
   fire(key: string): void {
@@ -106,103 +107,66 @@ test('a transaction is begun, ended, marked and complete, and the next one has t
   assert.equal(world.add(1), null)
 })
 
-test('the next transaction at the same partition begins without a record, before and after the markers are written', () => {
+test('the record of a complete transaction is left out if the next one has written its own', () => {
   const world = new World()
   world.init(9)
   world.add(0)
   world.end(0)
-  const records = world.log.length
-  const begin = (epoch: number, index = 0) => {
-    const place = { transactionalId: 'app', producerId: 9, epoch, topic: 't', index }
-    return world.machine.beginNext(place, world.nowMs)
-  }
-  assert.deepEqual([begin(0), begin(1, 1), begin(1)], [false, false, true])
-  assert.equal(world.end(1), 'markers under way')
   world.markersWritten()
-  assert.deepEqual([world.state, world.log.length], ['Ongoing 1', records])
-  assert.deepEqual(world.end(1), { producerId: 9, epoch: 2 })
-  world.markersWritten()
-  assert.equal(world.state, 'CompleteCommit 2')
-  assert.equal(begin(2), true)
-  assert.deepEqual([world.state, world.log.length], ['Ongoing 2', records + 1])
+  world.add(1)
   world.fire('prepared app')
-  assert.equal(begin(2), false, 'what is stored does not name the partitions of the last transaction any more')
+  world.failOver()
+  assert.deepEqual([world.state, world.log.length], ['Ongoing 1', 4])
 })
 
-test('a new coordinator learns from the answers to the markers that the next transaction has begun', () => {
+test('a transaction that an earlier release began without a record is stored, and can be committed', () => {
   const world = new World()
+  const openAt = new Map([['t', new Set([0])]])
   world.init(9)
   world.add(0)
   world.end(0)
-  world.markersWritten()
-  assert.equal(
-    world.machine.beginNext({ transactionalId: 'app', producerId: 9, epoch: 1, topic: 't', index: 0 }, 0),
-    true,
-  )
+  assert.equal(world.end(1), 'CONCURRENT_TRANSACTIONS')
+  world.markersWritten(openAt)
   world.failOver()
-  assert.equal(world.state, 'PrepareCommit 1')
-  world.markersWritten([{ topic: 't', index: 0 }])
   assert.equal(world.state, 'Ongoing 1')
   assert.deepEqual(world.end(1), { producerId: 9, epoch: 2 })
+  assert.deepEqual(world.prepared[0]!.partitions, openAt)
 })
 
-test('what another leader was told of a transaction outlives the coordinator', () => {
+test('a transaction that an earlier release decided to abort gets markers, whatever the partitions report', () => {
   const world = new World()
   world.init(9)
   world.add(0)
   world.end(0)
-  world.markersWritten()
-  world.machine.beginNext({ transactionalId: 'app', producerId: 9, epoch: 1, topic: 't', index: 0 }, 0)
-  assert.equal(world.add(1), null)
+  world.log.push(transactionRecord({ ...world.prepared[0]!, nextProducerId: 10 }, 2))
   world.failOver()
-  assert.equal(world.state, 'Ongoing 1')
+  world.markersWritten()
+  assert.deepEqual([world.state, world.prepared[0]!.partitions], ['PrepareAbort 2', new Map([['t', new Set([0])]])])
+  world.markersWritten()
+  assert.equal(world.end(1), 'PRODUCER_FENCED')
+  assert.deepEqual(world.end(1, 'abort'), { producerId: 9, epoch: 2 })
 })
 
-test('a transaction that waits too long for the markers of the last one is aborted, and its producer gets another id', () => {
+test('a producer whose epochs are used up gets its new id once the markers are written', () => {
   const world = new World()
-  const place = { topic: 't', index: 0 }
-  const giveUpNext = () => {
-    for (const transaction of world.overdue.splice(0)) {
-      world.ask((ticket) => world.machine.giveUpNext({ transaction, newProducerId: 10 }, ticket as never))
-    }
-  }
   world.init(9)
   world.add(0)
   world.end(0)
-  for (let waitedMs = 0; waitedMs < 100_000; waitedMs += 5_000) world.fire('prepared app')
-  assert.deepEqual(world.overdue, [], 'no other transaction waits')
-  assert.equal(world.machine.beginNext({ transactionalId: 'app', producerId: 9, epoch: 1, ...place }, 0), true)
-  for (let waitedMs = 0; waitedMs < 60_000; waitedMs += 5_000) world.fire('prepared app')
-  assert.deepEqual(world.overdue, [])
-  world.fire('prepared app')
-  const [before] = world.prepared
-  world.prepared.length = 0
-  giveUpNext()
-  const [{ nextProducerId, epoch }] = world.prepared as [Transaction]
-  assert.deepEqual([nextProducerId, epoch], [10, 1])
-  world.ask((ticket) => world.machine.completed(before!, ticket as never, 0))
-  assert.equal(world.state, 'PrepareCommit 1', 'the markers that abort the next transaction are missing')
+  world.log.push(transactionRecord({ ...world.prepared[0]!, epoch: EPOCH_MAX + 1, nextProducerId: 10 }, 2))
   world.failOver()
   world.markersWritten()
-  assert.equal(world.state, 'CompleteCommit 0')
-  assert.equal(world.end(1), 'INVALID_PRODUCER_ID_MAPPING')
-  assert.equal(world.init(null, { producerId: 9, epoch: 0 }), 'PRODUCER_FENCED')
-  assert.deepEqual(world.init(null, { producerId: 9, epoch: 1 }), { producerId: 10, epoch: 1 })
-  assert.equal(world.init(null, { producerId: 9, epoch: 1 }), 'PRODUCER_FENCED')
+  assert.deepEqual([world.state, world.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
 })
 
-test('a state that is loaded again learns anew where the next transaction has begun', () => {
+test('a state that is loaded again waits for its own markers', () => {
   const world = new World()
   world.init(9)
   world.add(0)
   world.end(0)
   const [first] = world.prepared
-  world.machine.beginNext({ transactionalId: 'app', producerId: 9, epoch: 1, topic: 't', index: 0 }, 0)
   world.failOver()
-  world.ask((ticket) => world.machine.completed(first!, ticket as never, 0))
+  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 0))
   assert.equal(world.state, 'PrepareCommit 1')
-  world.markersWritten([{ topic: 't', index: 0 }])
-  assert.equal(world.state, 'Ongoing 1')
 })
 
 test('nobody has the epoch that fenced a producer whose epochs were used up', () => {
@@ -217,10 +181,6 @@ test('nobody has the epoch that fenced a producer whose epochs were used up', ()
   const epoch = EPOCH_MAX + 1
   assert.equal(world.state, `CompleteAbort ${epoch}`)
   assert.deepEqual([world.add(epoch), world.end(epoch, 'abort')], ['PRODUCER_FENCED', 'PRODUCER_FENCED'])
-  assert.equal(
-    world.machine.beginNext({ transactionalId: 'app', producerId: 9, epoch, topic: 't', index: 0 }, 0),
-    false,
-  )
 })
 
 test('a coordinator that takes over has the markers of a prepared transaction written, and knows repeated requests', () => {
@@ -258,10 +218,7 @@ test('late news of markers does not complete a later transaction', () => {
   world.markersWritten()
   world.add(1)
   world.end(1)
-  assert.equal(
-    world.ask((ticket) => world.machine.completed(first!, ticket as never, 0)),
-    null,
-  )
+  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 0))
   assert.equal(world.state, 'PrepareCommit 2')
 })
 
@@ -275,7 +232,7 @@ test('late news of markers does not complete a later transaction that has the sa
   world.nowMs = 1
   world.add(0, 1)
   world.end(0, 'abort', 1)
-  world.ask((ticket) => world.machine.completed(first!, ticket as never, 1))
+  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 1))
   assert.equal(world.state, 'PrepareAbort 0')
 })
 

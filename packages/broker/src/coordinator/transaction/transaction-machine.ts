@@ -3,18 +3,12 @@
  * rules for one id. This file turns its decisions into records, answers and timers.
  *
  * A transaction ends in two steps. First the decision is stored (PrepareCommit, PrepareAbort) and the producer gets its answer.
- * Then each partition gets a marker, which `onPrepared` starts to send, and `completed` stores that all of them are written.
+ * Then each partition gets a marker, which `onPrepared` starts to send, and `markersWritten` completes the transaction.
  * The progress of the markers is not stored: a new coordinator sends all markers of a prepared transaction again, and a second
  * marker changes nothing in a partition.
  *
- * So the decision may stay the last record of its id for a while, although more has happened since. What a new coordinator finds
- * out from the answers to the markers needs no record of its own: that the transaction is complete, and that the next one has
- * begun at the same partitions (`beginNext`). A producer that writes one transaction after the other then waits for one record of
- * the coordinator in each of them. `STORED_AFTER_MS` later the state is stored all the same.
- *
- * The next transaction cannot end before all markers of the last one are written, and one of its partitions may be away for a week.
- * Readers of the others must not wait for that. So a transaction that has begun in this way loses its producer when its time is over
- * (`giveUpNext`): the decision is stored again with another producer id for what comes later, and markers abort what has begun.
+ * So the record that a transaction is complete is not needed for safety. It is written `STORED_AFTER_MS` later, and not at all if the
+ * next transaction has written its own record by then.
  */
 
 import { assert } from '@ottla/base/assert.ts'
@@ -34,7 +28,6 @@ import {
 import { StepRecords } from '../runtime/step-records.ts'
 import {
   type AddPartitionsRequest,
-  beginAt,
   complete,
   type Decision,
   type DecisionContext,
@@ -42,20 +35,18 @@ import {
   decideEnd,
   decideInitProducerId,
   type EndRequest,
-  hasAll,
   type InitProducerIdRequest,
-  mayBeginNext,
-  type PartitionPlace,
   type ProducerIdAndEpoch,
   timedOut,
+  unrecordedNext,
   verifyPartitions,
 } from './decisions.ts'
 import {
   assertChange,
   decodeTransactionRecord,
-  isComplete,
   isPrepared,
   type Transaction,
+  type TransactionPartitions,
   type TransactionVersion,
   transactionRecord,
   transactionTombstone,
@@ -79,11 +70,6 @@ export interface TransactionMachineOptions extends WithProbes {
    * markers are being sent.
    */
   readonly onPrepared: (transaction: Transaction) => void
-  /**
-   * The time of the transaction that has begun behind this one is over, and markers of this one are still missing: `giveUpNext` is due. May
-   * be called again.
-   */
-  readonly onNextOverdue: (transaction: Transaction) => void
 }
 
 /** See `Decision`: what the caller does before it asks again. */
@@ -99,19 +85,9 @@ const STORED_AFTER_MS = 500
 /** `transaction.timeout.ms` of a two-phase commit, which the coordinator never ends. */
 const NO_TIMEOUT_MS = 2_147_483_647
 
-/** A transaction that has begun while markers of the one before are being written. */
-interface NextTransaction {
-  readonly places: readonly PartitionPlace[]
-  readonly waitedMs: number
-}
-
 export class TransactionMachine implements Machine {
   readonly #options: TransactionMachineOptions
   readonly #transactions = new Map<string, Transaction>()
-  /** By transactional id: the decision that is the last record, where `#transactions` has a later state. */
-  readonly #stored = new Map<string, Transaction>()
-  /** By transactional id. */
-  readonly #begun = new Map<string, NextTransaction>()
 
   constructor(options: TransactionMachineOptions) {
     this.#options = options
@@ -126,8 +102,6 @@ export class TransactionMachine implements Machine {
     const decoded = decodeTransactionRecord(record)
     if (decoded === null) return
     const { transactionalId, transaction } = decoded
-    this.#stored.delete(transactionalId)
-    this.#begun.delete(transactionalId)
     if (transaction === null) this.#transactions.delete(transactionalId)
     else this.#transactions.set(transactionalId, transaction)
   }
@@ -164,15 +138,6 @@ export class TransactionMachine implements Machine {
       const isOpen = state === 'Ongoing' || isPrepared(transaction)
       assert(isOpen || partitions.size === 0, `Transaction "${transactionalId}" is ${state} without partitions`)
     }
-    for (const [transactionalId, stored] of this.#stored) {
-      const { state, partitions } = this.#transactions.get(transactionalId)!
-      assert(isPrepared(stored), `Only after a decision may the state of "${transactionalId}" be without a record`)
-      const isFound = state !== 'Ongoing' || hasAll(stored.partitions, partitions)
-      assert(isFound, `A new coordinator asks all partitions of "${transactionalId}"`)
-    }
-    for (const transactionalId of this.#begun.keys()) {
-      assert(isPrepared(this.#transactions.get(transactionalId)!), `"${transactionalId}" waits for markers`)
-    }
   }
 
   initProducerId(
@@ -192,49 +157,8 @@ export class TransactionMachine implements Machine {
     ticket: Ticket<null | Undecided>,
     nowMs: number,
   ): Step {
-    const { transactionalId } = request
-    const present = this.#transactions.get(transactionalId)
-    const decision = decideAddPartitions(present, request, { nowMs })
-    // The leader that asks may append the first record when this coordinator has been replaced, and its successor has already asked that
-    // partition whether the transaction has begun there. So the successor has to find it in the log.
-    if (decision.kind === 'answered' && this.#stored.has(transactionalId))
-      return this.#change(present!, [answer(ticket, null)])
-    return this.#carryOut(decision, ticket)
-  }
-
-  /**
-   * Begins the producer's next transaction at a partition of the last one, without a record. False where `addPartitions` has to store
-   * it. The caller has found the marker of the last transaction in the partition, written by this coordinator in its present epoch.
-   */
-  beginNext(
-    request: ProducerIdAndEpoch & PartitionPlace & { readonly transactionalId: string },
-    nowMs: number,
-  ): boolean {
-    const { transactionalId } = request
-    const present = this.#transactions.get(transactionalId)
-    const last = this.#stored.get(transactionalId) ?? present
-    if (present === undefined || last === undefined || !mayBeginNext(last, request)) return false
-    if (last === present) this.nextBegun(present, [request])
-    else this.#transactions.set(transactionalId, beginAt(present, [request], nowMs))
-    return true
-  }
-
-  /** The next transaction has begun at these partitions, which have the marker of this one. */
-  nextBegun(transaction: Transaction, places: readonly PartitionPlace[]): void {
-    const { transactionalId } = transaction
-    if (!this.#isPresent(transaction)) return
-    const known = this.#begun.get(transactionalId) ?? { places: [], waitedMs: 0 }
-    this.#begun.set(transactionalId, { ...known, places: [...known.places, ...places] })
-  }
-
-  /** Takes the producer id from the transaction that has begun behind this one. Does nothing if the markers of this one are written. */
-  giveUpNext(
-    { transaction, newProducerId }: { readonly transaction: Transaction; readonly newProducerId: number },
-    ticket: Ticket<null>,
-  ): Step {
-    const answers = [answer(ticket, null)]
-    if (!this.#isPresent(transaction) || !this.#begun.has(transaction.transactionalId)) return step({ answers })
-    return this.#change({ ...transaction, nextProducerId: newProducerId }, answers)
+    const present = this.#transactions.get(request.transactionalId)
+    return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)
   }
 
   /** Which partitions are in the producer's transaction; or why none can be. */
@@ -249,25 +173,21 @@ export class TransactionMachine implements Machine {
     ticket: Ticket<ProducerIdAndEpoch | Undecided>,
     nowMs: number,
   ): Step {
-    // The producer has begun this transaction before the last one was complete.
-    if (this.#begun.has(request.transactionalId)) return step({ answers: [answer(ticket, 'markers under way')] })
     const context = this.#context(nowMs, request.newProducerId)
     return this.#carryOut(decideEnd(this.#transactions.get(request.transactionalId), request, context), ticket)
   }
 
   /**
-   * All markers of this transaction are written. Does nothing if the transaction has changed since. After a power failure it may be
-   * prepared again: then its markers are written again, before its producer can end the next.
+   * All markers of this transaction are committed. Does nothing if this very state is no longer that of its id: one that was loaded
+   * since has its own delivery. `nextOpenAt`: see `unrecordedNext`.
    */
-  completed(transaction: Transaction, ticket: Ticket<null>, nowMs: number): Step {
-    const answers = [answer(ticket, null)]
-    if (!this.#isPresent(transaction)) return step({ answers })
-    const { transactionalId } = transaction
-    const next = beginAt(complete(transaction, nowMs), this.#begun.get(transactionalId)?.places ?? [], nowMs)
-    this.#begun.delete(transactionalId)
-    this.#stored.set(transactionalId, transaction)
-    this.#transactions.set(transactionalId, next)
-    return step({ answers, timers: [this.#storedLater(transaction)], requiredHighWatermark: 0 })
+  markersWritten(transaction: Transaction, nextOpenAt: TransactionPartitions, nowMs: number): Step {
+    if (!this.#isPresent(transaction)) return step()
+    const next = unrecordedNext(transaction, nextOpenAt, this.#context(nowMs, null))
+    if (next !== null) return this.#change(next, [])
+    const completed = complete(transaction, nowMs)
+    this.#transactions.set(completed.transactionalId, completed)
+    return step({ timers: [this.#storedLater(completed)] })
   }
 
   #carryOut<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | Undecided>): Step {
@@ -299,7 +219,6 @@ export class TransactionMachine implements Machine {
     })
   }
 
-  /** Whether this very state, which `onPrepared` has handed on, is still that of its id. An equal one may have been loaded since. */
   #isPresent(transaction: Transaction): boolean {
     return this.#transactions.get(transaction.transactionalId) === transaction
   }
@@ -308,13 +227,13 @@ export class TransactionMachine implements Machine {
    * As an answer, because answers are given once the records of their step are replicated. By then an earlier answer may have
    * had the markers written. Written again, they would end the next transaction of a producer that keeps its epoch.
    */
-  #handOn({ transactionalId, producerId, nextProducerId, epoch, startMs }: Transaction): Answer {
+  #handOn({ transactionalId, producerId, epoch, startMs }: Transaction): Answer {
     const resolve = (): void => {
       const present = this.#transactions.get(transactionalId)
       if (present === undefined || !isPrepared(present)) return
       // Below version 2 the next transaction may have the same epoch, but it began later.
       const isSame = present.producerId === producerId && present.epoch === epoch && present.startMs === startMs
-      if (isSame && present.nextProducerId === nextProducerId) this.#options.onPrepared(present)
+      if (isSame) this.#options.onPrepared(present)
     }
     return answer({ resolve, reject: () => undefined }, null)
   }
@@ -323,34 +242,18 @@ export class TransactionMachine implements Machine {
     const fire = (): Step => {
       const present = this.#transactions.get(transaction.transactionalId)
       if (present === undefined || !isPrepared(present)) return step()
-      this.#waitOn(present)
       return step({ answers: [this.#handOn(present)], timers: [this.#againLater(present)] })
     }
-    return { key: againKey(transaction), afterMs: this.#preparedAgainMs, fire }
+    const afterMs = this.#options.probes?.knob('transaction.prepared-again-ms') ?? PREPARED_AGAIN_MS
+    return { key: againKey(transaction), afterMs, fire }
   }
 
-  get #preparedAgainMs(): number {
-    return this.#options.probes?.knob('transaction.prepared-again-ms') ?? PREPARED_AGAIN_MS
-  }
-
-  #waitOn(present: Transaction): void {
-    const next = this.#begun.get(present.transactionalId)
-    if (next === undefined || present.timeoutMs === NO_TIMEOUT_MS) return
-    const waitedMs = next.waitedMs + this.#preparedAgainMs
-    this.#begun.set(present.transactionalId, { ...next, waitedMs })
-    if (waitedMs > present.timeoutMs) this.#options.onNextOverdue(present)
-  }
-
-  /** Stores what has happened since the decision, unless a later record has done so. */
-  #storedLater({ transactionalId }: Transaction): TimerStart {
-    const fire = (): Step => {
-      if (!this.#stored.has(transactionalId)) return step()
-      const present = this.#transactions.get(transactionalId)!
-      // If a power failure takes the record, the decision is the last one again.
-      return step({ records: [this.#record(present)], areRecordsRepeatable: isComplete(present) })
-    }
+  /** If a power failure loses the record, the decision is the last one again, and its markers are written again. */
+  #storedLater(completed: Transaction): TimerStart {
+    const fire = (): Step =>
+      this.#isPresent(completed) ? step({ records: [this.#record(completed)], areRecordsRepeatable: true }) : step()
     const afterMs = this.#options.probes?.knob('transaction.stored-after-ms') ?? STORED_AFTER_MS
-    return { key: againKey({ transactionalId }), afterMs, fire }
+    return { key: againKey(completed), afterMs, fire }
   }
 
   #nextTimeouts(afterMs = this.#options.settings().timeoutCheckMs): TimerStart {
@@ -407,7 +310,7 @@ export class TransactionMachine implements Machine {
   }
 }
 
-function againKey({ transactionalId }: Pick<Transaction, 'transactionalId'>): string {
+function againKey({ transactionalId }: Transaction): string {
   return `prepared ${transactionalId}`
 }
 

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol/errors.ts'
+import { assignOffset } from '@ottla/protocol/records/batch.ts'
+import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
 import { testBatch } from '../../log/testing.ts'
-import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
+import { NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { type MarkingParts, markPartitions } from './write-markers.ts'
 
 const PRODUCER = { producerId: 7, producerEpoch: 1 }
@@ -24,4 +26,76 @@ test('a leader that was elected while it cuts its log confirms no transaction th
   assert.equal(errorName(markers[0]!.topics[0]!.partitions[0]!.errorCode), 'NOT_LEADER_OR_FOLLOWER')
   one.disk.releaseSyncs()
   await one.until(cutting)
+})
+
+/** Sends a marker of transaction version 2 to the fixture's topic. The outcome is null until the response has come. */
+function sendMarker(one: PartitionsFixture, producerEpoch: number): { outcome: string | null } {
+  const image = () => ({ topicsByName: new Map([['t', { id: one.find('T').topicId }]]) })
+  const parts = { image, partitions: one.partitions } as unknown as MarkingParts
+  const topics = [{ name: 't', partitionIndexes: [0] }]
+  const marker = { ...PRODUCER, producerEpoch, coordinatorEpoch: 0, transactionResult: true, transactionVersion: 2 }
+  const sent = { outcome: null as string | null }
+  void markPartitions(parts, { markers: [{ ...marker, topics }] }).then(({ markers }) => {
+    const { errorCode, hasNextBegun } = markers[0]!.topics[0]!.partitions[0]!
+    sent.outcome = `${errorName(errorCode)}${hasNextBegun ? ', next has begun' : ''}`
+  })
+  return sent
+}
+
+test('a marker is rejected for its epoch only when the newer epoch is committed', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  one.disk.holdSyncs()
+  const [newer, older] = [sendMarker(one, 2), sendMarker(one, 1)]
+  await one.time.run(100)
+  assert.deepEqual([newer.outcome, older.outcome], [null, null])
+  one.disk.releaseSyncs()
+  await one.time.run(100)
+  assert.deepEqual([newer.outcome, older.outcome], ['NONE', 'INVALID_PRODUCER_EPOCH'])
+})
+
+test('a coordinator of any release learns that the next transaction is open, once that is committed', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  one.disk.holdSyncs()
+  const buffer = testBatch({ ...PRODUCER, baseSequence: 0, transactional: true })
+  one.find('T').append({ buffer, at: 0, end: buffer.length, acks: 'internal', timeoutMs: 0, guard: 'none needed' })
+  const sent = sendMarker(one, PRODUCER.producerEpoch)
+  await one.time.run(100)
+  assert.equal(sent.outcome, null)
+  one.disk.releaseSyncs()
+  await one.time.run(100)
+  assert.equal(sent.outcome, 'INVALID_PRODUCER_EPOCH, next has begun')
+})
+
+test('with write.caching a follower fsyncs a marker before it confirms it, but no record', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', replicas: [2, 1], configs: { 'write.caching': 'true' } }])
+  const { followerRole } = one.find('T')
+  const leader = { highWatermark: 0, logStartOffset: 0 }
+  one.disk.holdSyncs()
+  await one.until(
+    followerRole.appendFetched([testBatch({ ...PRODUCER, baseSequence: 0, transactional: true })], leader),
+  )
+  assert.equal(followerRole.isSettled, true)
+  const marker = buildEndTransactionBatch({ ...PRODUCER, commit: true, coordinatorEpoch: 0, timestampMs: NOW_MS })
+  assignOffset(marker, 0, 1, 0)
+  const appended = followerRole.appendFetched([marker], leader)
+  await one.time.run(100)
+  assert.equal(followerRole.isSettled, false)
+  one.disk.releaseSyncs()
+  await one.until(appended)
+  assert.equal(followerRole.isSettled, true)
+})
+
+test('a duplicate with acks=1 is not acknowledged before its first copy is written', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  const buffer = testBatch({ ...PRODUCER, baseSequence: 0 })
+  const [first, duplicate] = [0, 1].map(() =>
+    one.find('T').append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 0 }),
+  )
+  assert.ok(first?.kind === 'appended' && duplicate?.kind === 'appended')
+  assert.equal(duplicate.whenSafe, first.whenSafe)
+  await one.until(first.whenSafe!)
 })

@@ -18,7 +18,7 @@ export interface MarkingParts {
 
 /** The answers are in the order of the markers. All markers are appended before the function returns. */
 export async function markPartitions(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
-  const waiting: Promise<void>[] = []
+  const waiting: Promise<unknown>[] = []
   const rows = markers.map((asked) => {
     const { producerId, producerEpoch: epoch, coordinatorEpoch, transactionResult, transactionVersion = 0 } = asked
     const outcome = transactionResult ? 'commit' : 'abort'
@@ -27,18 +27,13 @@ export async function markPartitions(parts: MarkingParts, { markers }: MarkersRe
       name,
       partitions: partitionIndexes.map((partitionIndex) => {
         const row = { partitionIndex, errorCode: 0, hasNextBegun: false }
-        const fail = (error: ErrorName): void => {
+        const partition = partitionAt(parts, { topic: name, index: partitionIndex })
+        const isNextOpen = partition?.transactions.isNextOpen(marker) === true
+        const marked = mark(parts, partition, marker).catch((thrown: unknown) => {
+          const error = forCoordinator(thrown)
           row.errorCode = errorCode(error)
-        }
-        const marked = mark(parts, { topic: name, index: partitionIndex }, marker).then(
-          (outcome) => {
-            if (outcome === 'marked') return
-            row.hasNextBegun = true
-            // As in Kafka: an operator who wants to end the open transaction learns that this marker has not.
-            fail('INVALID_PRODUCER_EPOCH')
-          },
-          (error: unknown) => fail(forCoordinator(error)),
-        )
+          row.hasNextBegun = isNextOpen && error === 'INVALID_PRODUCER_EPOCH'
+        })
         waiting.push(marked)
         return row
       }),
@@ -49,31 +44,27 @@ export async function markPartitions(parts: MarkingParts, { markers }: MarkersRe
   return { markers: rows }
 }
 
+function partitionAt({ image, partitions }: MarkingParts, { topic, index }: PartitionPlace): Partition | undefined {
+  const topicId = image().topicsByName.get(topic)?.id
+  return topicId === undefined ? undefined : partitions.find(topicId, index)
+}
+
 /**
- * Resolves when the marker is replicated. A partition where the producer's next transaction has begun has had its marker: then that one
- * is replicated.
+ * Resolves when the marker is committed. The coordinator does not retry after INVALID_PRODUCER_EPOCH either, so that error waits until the
+ * state that causes it is committed. The group coordinator does so for all its responses.
  */
 async function mark(
-  { image, partitions, groups }: MarkingParts,
-  { topic, index }: PartitionPlace,
+  { groups }: MarkingParts,
+  partition: Partition | undefined,
   asked: TransactionMarker,
-): Promise<'marked' | 'next has begun'> {
-  const topicId = image().topicsByName.get(topic)?.id
-  const partition = topicId === undefined ? undefined : partitions.find(topicId, index)
+): Promise<unknown> {
   if (partition === undefined) throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')
-  if (partition.transactions.isNextOpen(asked)) {
-    await partition.whenSafe()
-    return 'next has begun'
-  }
   const marker = partition.transactions.marking(asked)
-  if (topic === OFFSETS_TOPIC) {
-    await groups.endTransaction(index, marker)
-    return 'marked'
-  }
+  if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
   const result = partition.transactions.end(marker, -1)
-  if (result.kind === 'refused') throw new ProtocolError(result.error)
-  await result.whenSafe
-  return 'marked'
+  if (result.kind !== 'refused') return await result.whenSafe
+  if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.whenSafe()
+  throw new ProtocolError(result.error)
 }
 
 /** The transaction coordinator knows only errors of partitions. A failed log does not throw a ProtocolError. */

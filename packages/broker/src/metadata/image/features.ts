@@ -34,9 +34,8 @@ export const METADATA_FEATURE = 'ottla.metadata'
 const LINKS_LEVEL = 3
 
 /**
- * The first level at which manifests of tiered partitions may have chapters (`log/remote/manifest.ts`), with diskless topics, and with
- * transactions that begin without a record of their coordinator. Earlier versions cannot read such manifests, would take the references
- * in their logs for records, and would leave such a transaction open.
+ * The first level at which manifests of tiered partitions may have chapters (`log/remote/manifest.ts`), and with diskless topics. Earlier
+ * versions cannot read such manifests, and would take the references in their logs for records.
  */
 const CHAPTERS_LEVEL = 4
 
@@ -118,14 +117,6 @@ function levelToRaise({ levels }: Pick<FeaturesImage, 'levels'>, level: number):
 
 /** Whether every broker can read the chapters of manifests. */
 export function hasChapters({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
-  return (levels.get(METADATA_FEATURE) ?? 0) >= CHAPTERS_LEVEL
-}
-
-/**
- * Whether every coordinator of transactions knows from the answers to markers that a next transaction has begun. Earlier versions would
- * take it for complete, and nobody would end it.
- */
-export function mayBeginUnstored({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(METADATA_FEATURE) ?? 0) >= CHAPTERS_LEVEL
 }
 

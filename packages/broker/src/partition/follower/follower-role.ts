@@ -75,15 +75,13 @@ export class FollowerRole implements FollowingLog {
 
   get isSettled(): boolean {
     const { log, work } = this.#host
-    return (
-      work.underWay === null && (log.settings.writeCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
-    )
+    return work.underWay === null && (log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
   }
 
   async settled(): Promise<void> {
     const { log } = this.#host
     await this.#host.work.underWay
-    await (log.settings.writeCaching ? log.whenWritten() : log.whenSynced())
+    await (log.isCaching ? log.whenWritten() : log.whenSynced())
   }
 
   /** For a log that `isSettled`: its end is also the end of what is synced. */

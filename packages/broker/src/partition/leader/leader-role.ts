@@ -79,6 +79,8 @@ export interface LeaderRoleOptions {
   readonly diskless: DisklessRecords | null
   /** Why nothing can be appended now; null if it can. */
   readonly refusal: () => ErrorName | null
+  /** An abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
+  readonly onLostMarker: (producerId: number) => void
 }
 
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
@@ -95,6 +97,7 @@ export class LeaderRole {
   readonly #scratch: Scratch
   readonly #diskless: DisklessRecords | null
   readonly #refusal: () => ErrorName | null
+  readonly #onLostMarker: (producerId: number) => void
   readonly #acknowledgements: Acknowledgements
   readonly #guards = new TransactionGuards()
   #image: PartitionImage
@@ -120,6 +123,7 @@ export class LeaderRole {
     this.#scratch = options.scratch
     this.#diskless = options.diskless
     this.#refusal = options.refusal
+    this.#onLostMarker = options.onLostMarker
     this.#acknowledgements = new Acknowledgements(options)
     this.#image = options.image
     this.#rules = options.rules
@@ -182,11 +186,6 @@ export class LeaderRole {
    */
   wasLeaderAt(ms: number): boolean {
     return this.#term.isAlone || this.#cluster.session.isLive || this.#term.wasLeaderAt(ms)
-  }
-
-  /** See `LeaderTerm`. */
-  get isKnownToSuccessors(): boolean {
-    return this.#term.isKnownToSuccessors
   }
 
   /** In-sync followers that have not fetched for a second, while records wait to be committed. */
@@ -360,7 +359,7 @@ export class LeaderRole {
     if (this.#rules.isMirror)
       return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1, whenSafe: null }
     if (acks === -1 && this.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
-    const refusal = unlessFailing(() => markerError(log.producers, marker))
+    const refusal = unlessFailing(() => markerError(log.producers, marker, this.#cluster))
     if (refusal === null) return refuse('KAFKA_STORAGE_ERROR')
     if (refusal !== 'none') return refuse(refusal)
     const { producerId, epoch: producerEpoch, coordinatorEpoch, outcome } = marker
@@ -378,11 +377,10 @@ export class LeaderRole {
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     this.#guards.ended(producerId, producerEpoch)
     this.#cluster.probes?.reach('transaction.marker-appended')
-    if (log.settings.writeCaching) this.#acknowledgements.syncMarkerSoon(log)
-    // Followers sync what they get at once, and the high watermark waits for them.
-    const maySyncLater = acks === -1 && marker.version >= 2 && this.#term.isAlone
-    const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs, maySyncLater }
-    return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe: this.#whenSafe(request, baseOffset) }
+    const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs }
+    const whenSafe = this.#whenSafe(request, baseOffset)
+    if (marker.replacesLost === true) this.#onLostMarker(producerId)
+    return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe }
   }
 
   /**
@@ -391,11 +389,12 @@ export class LeaderRole {
    */
   #alreadyAppended(request: AppendRequest, batch: Extract<SequenceCheck, { kind: 'duplicate' }>): AppendResult {
     const { acks, timeoutMs } = request
+    const whenWritten = acks === 1 && batch.lastOffset >= this.#log.writtenOffset ? this.#log.whenWritten() : null
     return {
       kind: 'appended',
       baseOffset: batch.baseOffset,
       logAppendTimeMs: this.#rules.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
-      whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : null,
+      whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,
     }
   }
 
@@ -411,7 +410,7 @@ export class LeaderRole {
   /** For a batch that was just appended. */
   #whenSafe(request: AppendRequest, baseOffset: number): Promise<void> | null {
     // Without followers nothing depends on the write of a batch that is committed by its sync.
-    const isCommittedBySync = request.acks === -1 && !this.#log.settings.writeCaching
+    const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
     if (!isCommittedBySync || !this.#term.isAlone) this.#advanceWhenWritten()
     return this.#acknowledgements.whenSafe(request, baseOffset, this.#log)
   }
@@ -452,8 +451,8 @@ export class LeaderRole {
       // could commit records that a new leader does not have.
       if (!this.#cluster.session.isLive && term.isAloneInSync) return
     }
-    const { writtenOffset, settings } = this.#log
-    const syncedOffset = settings.writeCaching ? writtenOffset : this.#log.syncedOffset
+    const { writtenOffset, isCaching } = this.#log
+    const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
     const next = this.#withoutLosingJoiners(term.highWatermark(own, this.#rules.minInSyncReplicas))
     if (!this.#highWatermark.advance(next)) return
@@ -579,8 +578,8 @@ export class LeaderRole {
 
 /**
  * The marker that has to come before the first batch of the producer's transaction with this epoch; null if none has to. No coordinator
- * begins a transaction before all markers of the last one are written. So one that is still open has lost its marker: to an unclean
- * election, or to a power failure with `write.caching`. Nobody knows how it ended, and the marker of the next one must not decide it.
+ * begins a transaction before all markers of the last one are written. So one that is still open has lost its marker, for example
+ * to an unclean election. Its outcome is unknown here, and the marker of the next one must not decide it.
  */
 export function forgottenTransaction(
   producers: ProducerStates,
@@ -588,17 +587,21 @@ export function forgottenTransaction(
 ): TransactionMarker | null {
   const known = producers.epochsOf(producerId)
   const isForgotten = producers.isInTransaction(producerId) && known.epoch < epoch
-  return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0 } : null
+  return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0, replacesLost: true } : null
 }
 
 /** Kafka's rules for markers: see KIP-890 for version 2, in which a marker has an epoch of its own. */
 function markerError(
   producers: ProducerStates,
   { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,
+  { probes }: WithProbes,
 ): 'none' | 'INVALID_PRODUCER_EPOCH' | 'TRANSACTION_COORDINATOR_FENCED' {
   const known = producers.epochsOf(producerId)
   // A marker that was written already, and whose answer was lost, is written again: it ends nothing.
-  const isRepeated = epoch === known.epoch && !producers.isInTransaction(producerId)
+  const isRepeated =
+    epoch === known.epoch &&
+    !producers.isInTransaction(producerId) &&
+    !probes?.buggify('transaction.repeated-marker-rejected')
   const isOld = version >= 2 ? epoch <= known.epoch && !isRepeated : epoch < known.epoch
   if (isOld || epoch < 0) return 'INVALID_PRODUCER_EPOCH'
   return coordinatorEpoch < known.coordinatorEpoch ? 'TRANSACTION_COORDINATOR_FENCED' : 'none'

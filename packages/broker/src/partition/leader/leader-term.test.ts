@@ -281,16 +281,6 @@ test('the low watermark is the lowest log start of all replicas that are live or
   assert.equal(leader.lowWatermark(50, without3), 40)
 })
 
-test('possible successors know the log of a leader once all have fetched in this term', () => {
-  const leader = term([1, 2])
-  assert.equal(leader.isKnownToSuccessors, false)
-  fetched(leader, 2, 0)
-  assert.equal(leader.isKnownToSuccessors, true)
-  leader.update({ ...set([1, 2], 1), elr: [3] }, 0)
-  assert.equal(leader.isKnownToSuccessors, false)
-  assert.equal(term([1]).isKnownToSuccessors, true)
-})
-
 test('a leader is followed while all other in-sync replicas fetch, also if they do not name the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }

@@ -221,14 +221,6 @@ export class LeaderTerm {
     return this.#possibleLeaders.every((id) => this.#hasAskedSince(id, ms))
   }
 
-  /**
-   * Whether each replica that could be elected has fetched in this term. Until then it may have records of earlier terms that this
-   * leader lacks.
-   */
-  get isKnownToSuccessors(): boolean {
-    return this.#possibleLeaders.every((id) => id === this.#localId || this.syncedOffsetOf(id) >= 0)
-  }
-
   /** The replicas that the controller could elect, also by the state that it has not told yet. */
   get #possibleLeaders(): readonly number[] {
     const { isr, elr = [] } = this.#set

@@ -24,8 +24,6 @@ export interface AppendRequest {
    * batch is in no transaction, or in an open one.
    */
   readonly guard?: TransactionGuard | 'none needed' | undefined
-  /** The batch would be written again after a power failure, so its sync may wait a little for further batches. */
-  readonly maySyncLater?: boolean
 }
 
 /** The end of a producer's transaction, as its coordinator has decided it. */
@@ -36,6 +34,8 @@ export interface TransactionMarker {
   readonly outcome: 'commit' | 'abort'
   /** With version 2 each transaction has its own epoch, and its marker has the next epoch. */
   readonly version: number
+  /** It aborts a transaction whose own marker is missing: see `forgottenTransaction`. */
+  readonly replacesLost?: true
 }
 
 export type AppendResult = Appended | BatchRefusal

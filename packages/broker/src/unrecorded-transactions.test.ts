@@ -1,0 +1,90 @@
+/**
+ * Upgrades from release a42e959d, which begins a transaction without a record of its coordinator. The fixture has the files and metadata of
+ * one broker of that release, once after `kill -9` and once after a clean shutdown. Three producers had committed "T1", and written "T2"
+ * with epoch 1 to the first of their topics:
+ *
+ * | transactional id | topics           | then                                                                                      |
+ * | ---------------- | ---------------- | ----------------------------------------------------------------------------------------- |
+ * | bank             | debit, credit    | nothing                                                                                   |
+ * | idle             | idle             | nothing                                                                                   |
+ * | overdue          | overdue, offline | T1's marker in `offline` failed. T2 timed out, and its abort marker in `overdue` failed too |
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
+import { errorName } from '@ottla/protocol/errors.ts'
+import type { MemoryContent } from './metadata/store/memory-store.ts'
+import type { RawClient } from './testing/raw-client.ts'
+import { batchOf, fetchOne, produceRequest, StillWorld } from './testing/still-world.ts'
+
+const BANK = { transactionalId: 'bank', producerId: 1_700_000_000_022, producerEpoch: 1 }
+const IDLE = { transactionalId: 'idle', producerId: 1_700_000_000_023, producerEpoch: 1 }
+const OVERDUE = { transactionalId: 'overdue', producerId: 1_700_000_000_020, producerEpoch: 1 }
+
+async function upgraded(shutdown: 'killed' | 'stopped'): Promise<StillWorld> {
+  const fixture = readFileSync(new URL('./testing/unrecorded-transactions.json.gz', import.meta.url))
+  const { wallMs, files, entries, revision, leaseEpoch } = JSON.parse(String(gunzipSync(fixture)))[shutdown]
+  const time = new FakeTime({ wallMs })
+  const disk = new MemoryDisk({ clock: time })
+  for (const [path, base64] of Object.entries<string | null>(files)) {
+    if (base64 === null) disk.makeDirectory(path)
+    else disk.replaceFile(path, Buffer.from(base64, 'base64'))
+  }
+  const content = { revision, leaseEpoch, entries: new Map(entries), history: [] } as MemoryContent
+  const world = await StillWorld.start({ time, disk, content })
+  await time.run(1_000)
+  return world
+}
+
+async function commit(client: RawClient, producer: typeof BANK): Promise<string> {
+  return errorName((await client.ask(EndTxn, 5, { ...producer, committed: true })).errorCode)
+}
+
+/** Whether a transaction is open, and the first offsets of aborted ones. T1 is at offset 0, and T2 at offset 2. */
+async function stateOf(client: RawClient, topic: string) {
+  const { lastStableOffset, highWatermark, abortedTransactions } = await fetchOne(client, { isolationLevel: 1, topic })
+  return {
+    isOpen: lastStableOffset < highWatermark,
+    aborted: abortedTransactions?.map(({ firstOffset }) => firstOffset),
+  }
+}
+
+for (const shutdown of ['killed', 'stopped'] as const) {
+  test(`the producer of an unrecorded transaction commits it in all partitions (${shutdown})`, async () => {
+    await using world = await upgraded(shutdown)
+    const client = await world.connect()
+    assert.equal((await stateOf(client, 'debit')).isOpen, true)
+    const { transactionalId, ...identity } = BANK
+    const records = batchOf({ ...identity, baseSequence: 0, transactional: true })
+    const { responses } = await client.ask(Produce, 12, {
+      ...produceRequest(records, { topic: 'credit' }),
+      transactionalId,
+    })
+    assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0)
+    assert.equal(await commit(client, BANK), 'NONE')
+    await world.time.run(50)
+    for (const topic of ['debit', 'credit'])
+      assert.deepEqual(await stateOf(client, topic), { isOpen: false, aborted: [] })
+  })
+
+  test(`an unrecorded transaction times out if its producer does not return (${shutdown})`, async () => {
+    await using world = await upgraded(shutdown)
+    const client = await world.connect()
+    await world.time.run(75_000)
+    assert.deepEqual(await stateOf(client, 'idle'), { isOpen: false, aborted: [2] })
+    assert.equal(await commit(client, IDLE), 'PRODUCER_FENCED')
+  })
+
+  test(`an unrecorded transaction that has timed out is aborted, and the one before is committed (${shutdown})`, async () => {
+    await using world = await upgraded(shutdown)
+    const client = await world.connect()
+    assert.deepEqual(await stateOf(client, 'overdue'), { isOpen: false, aborted: [2] })
+    assert.deepEqual(await stateOf(client, 'offline'), { isOpen: false, aborted: [] })
+    assert.equal(await commit(client, OVERDUE), 'PRODUCER_FENCED')
+  })
+}
