@@ -2,6 +2,7 @@
  * How a broker becomes a member of its cluster: it registers, takes its log directories into use, opens the logs, and tells the
  * generation of their data. Each step needs the one before it.
  */
+import type { Disk } from '@ottla/base/disk/disk.ts'
 import { randomUuid } from '@ottla/base/random.ts'
 import type { Assembly } from './broker-assembly.ts'
 import { endUse } from './broker-storage.ts'
@@ -12,7 +13,8 @@ import { newUuid } from './metadata/image/new-uuid.ts'
 import { DataGenerations } from './metadata/membership/data-generations.ts'
 import { Registration } from './metadata/membership/registration.ts'
 import { logReturnedData } from './metadata/membership/returned-data-log.ts'
-import { stoppedEpochOf } from './partition/storage/log-directories.ts'
+import { type LogDirectory, stoppedEpochOf } from './partition/storage/log-directories.ts'
+import { directoryName } from './partition/storage/partition-directories.ts'
 import { protectionOf } from './security/protection.ts'
 
 /** The session begins with `Registration.serve`. Until then the broker is registered and fenced. */
@@ -47,7 +49,14 @@ export async function register(parts: Assembly): Promise<Registration> {
   afterClients.use(registration)
   const outdated = outdatedDirectories(image(), broker)
   const paths = directories.filter(({ id }) => outdated.includes(id)).map(({ path }) => path)
-  logReturnedData({ missing: [...missing.values()], outdated: paths }, logger)
+  const registered = image().brokers.get(brokerId)
+  const intactLogs = [...(registered?.intactLogs?.values() ?? [])].reduce((sum, { size }) => sum + size, 0)
+  logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs }, logger)
+  if (broker.stoppedEpoch === null && directories.some(({ nodeId }) => nodeId !== null) && image().brokers.size > 1) {
+    logger.info('The last shutdown was unclean: replicas lead again after catching up, or after a comparison of logs', {
+      mayHaveRebooted: stoppedEpochOf(directories, ports.bootId()) === null,
+    })
+  }
   return registration
 }
 
@@ -66,13 +75,26 @@ function registrationOf({ ports, storage, brokerId, current, listeners, controls
     })),
     directories: directories.map(({ id }) => id),
     generations: new Map(directories.map(({ id, generation }) => [id, generation])),
-    stoppedEpoch: stoppedEpochOf(directories, ports.bootId()),
+    hasLog: logsIn(directories, ports.disk),
+    stoppedEpoch: stoppedEpochOf(directories),
     features: ports.features,
     controlsAccess,
     protection: protectionOf(config),
     // All containers on a machine have its boot id, and virtual machines have their own.
     machine: ports.bootId(),
     cordoned: config.cordonedDirectories,
+  }
+}
+
+/** Lists each log directory once, when it is first needed. Throws DiskError. */
+function logsIn(directories: readonly LogDirectory[], disk: Disk): NonNullable<RegisterBroker['hasLog']> {
+  const listed = new Map<string, ReadonlySet<string>>()
+  return (directoryId, partition) => {
+    if (!listed.has(directoryId)) {
+      const { path } = directories.find(({ id }) => id === directoryId)!
+      listed.set(directoryId, new Set(disk.list(path).map(({ name }) => name)))
+    }
+    return listed.get(directoryId)!.has(directoryName(partition))
   }
 }
 

@@ -71,12 +71,16 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
     (loads.has('transactions') || loads.has('transaction-stream')) && trial.has('lone-partitions', LONE_ONE_IN)
   // A broker in another region needs longer for its next fetch than the next record of a busy topic needs to arrive.
   const hasFarBroker = brokers > 1 && trial.has('far-broker', loads.has('busy') ? 1 : FAR_ONE_IN)
+  // With write.caching a power failure loses records too, so the disk of the last intact replica must survive.
+  const needsAllDisks = [...loads].some((name) => LOADS[name].needsAllDisks)
+  const losesDisks = minInSyncReplicas > 1 && !hasLonePartitions && !needsAllDisks
+  // Where no replica loses acknowledged records, an election after the timeout must not lose any either.
+  const hasShortRecovery = !losesDisks && !needsAllDisks && trial.has('short-unclean-recovery', 2)
   return {
     brokers,
     loads,
     minInSyncReplicas,
-    // With write.caching, only the last leader may lead after all brokers have lost power, so its disk must survive.
-    losesDisks: minInSyncReplicas > 1 && !hasLonePartitions && ![...loads].some((name) => LOADS[name].needsAllDisks),
+    losesDisks,
     farBroker: hasFarBroker ? 1 + trial.random('far broker').below(3) : null,
     hasLonePartitions,
     hasOneLeader: brokers > 1 && trial.has('one-leader', ONE_LEADER_ONE_IN),
@@ -87,7 +91,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
       fileBytesMax: trial.pick('journal-file-bytes', [128 * 1024, 16 * 1024]),
       fileMsMax: trial.pick('journal-file-ms', [60_000, 500]),
     },
-    settings: settingsOf(trial, hasFarBroker),
+    settings: { ...settingsOf(trial, hasFarBroker), ...(hasShortRecovery && { 'unclean.recovery.timeout.ms': '300' }) },
     topicConfigs: topicConfigsOf(trial),
   }
 }

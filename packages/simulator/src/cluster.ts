@@ -63,8 +63,6 @@ export interface Death {
   readonly id: number
   /** Whether the machine has lost everything that was not synced, or its whole disk. */
   readonly power: boolean
-  /** Whether the process was still starting, and so had not reported yet that the one before had lost nothing. */
-  readonly isStarting: boolean
 }
 
 const PORT = 9092
@@ -295,7 +293,7 @@ export class SimulatedCluster implements AsyncDisposable {
     if (!options.power) return this.#kill(machine)
     this.#endLife(machine)
     machine.losePower()
-    this.#deaths.push({ id, power: true, isStarting: false })
+    this.#deaths.push({ id, power: true })
   }
 
   /**
@@ -306,7 +304,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const machine = this.#machineOf(id)
     machine.losePowerAt(operation, () => {
       this.#endLife(machine)
-      this.#deaths.push({ id, power: true, isStarting: false })
+      this.#deaths.push({ id, power: true })
       // The disk is in the middle of the operation.
       this.time.after(0, () => {
         machine.losePower()
@@ -409,7 +407,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const machine = this.#still(id)
     if (isRestored) machine.restoreCopy()
     else machine.replaceDisk()
-    this.#deaths.push({ id, power: true, isStarting: false })
+    this.#deaths.push({ id, power: true })
   }
 
   /**
@@ -449,7 +447,7 @@ export class SimulatedCluster implements AsyncDisposable {
   /** Removes files of a broker that does not run. */
   loseFiles(id: number, paths: readonly string[]): void {
     this.#still(id).loseFiles(paths)
-    this.#deaths.push({ id, power: true, isStarting: false })
+    this.#deaths.push({ id, power: true })
   }
 
   /** Inverts one bit in a file of a broker that does not run. Returns a function that restores the bit if the file still has it. */
@@ -458,7 +456,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const { disk } = machine
     machine.flipBit(path, bit)
     machine.damaged()
-    this.#deaths.push({ id, power: true, isStarting: false })
+    this.#deaths.push({ id, power: true })
     const damaged = disk.readFile(path).subarray(0, (bit >> 3) + 1)
     return () => {
       if (machine.disk !== disk || !disk.exists(path)) return
@@ -502,7 +500,7 @@ export class SimulatedCluster implements AsyncDisposable {
   /** The second log directory is away from now on. `isNamed`: `log.dirs` still names it. */
   takeDirectory(id: number, options: { isNamed: boolean }): void {
     this.#still(id).takeDirectory(options)
-    this.#deaths.push({ id, power: true, isStarting: false })
+    this.#deaths.push({ id, power: true })
   }
 
   /** The second log directory is back as it was, as the first in `log.dirs`. */
@@ -526,9 +524,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   #endLife(machine: Machine): void {
-    const isStarting = machine.life?.broker === null
     machine.endLife()
-    this.#deaths.push({ id: machine.id, power: false, isStarting })
+    this.#deaths.push({ id: machine.id, power: false })
     this.network.heal(machine.host)
     this.network.crash(machine.host)
   }

@@ -155,7 +155,7 @@ function processMetrics({ cpuSeconds, startSeconds, openFiles, openFilesMax }: P
 }
 
 function controllerMetrics({ isActive, changes }: MetricSources['controller']): string {
-  const { uncleanElections, isrShrinks, isrExpansions } = changes
+  const { uncleanElections, uncleanRecoveries, isrShrinks, isrExpansions } = changes
   return [
     gauge('ottla_active_controller', 'ActiveControllerCount: 1 on the controller', Number(isActive)),
     counter(
@@ -163,6 +163,10 @@ function controllerMetrics({ isActive, changes }: MetricSources['controller']): 
       'UncleanLeaderElectionsPerSec: each may have lost records',
       uncleanElections.value,
     ),
+    counter('ottla_unclean_recoveries_total', 'Leaders elected by comparing logs after unclean shutdowns', [
+      [{ outcome: 'complete' }, uncleanRecoveries.complete.value],
+      [{ outcome: 'timeout' }, uncleanRecoveries.timeout.value],
+    ]),
     counter('ottla_isr_changes_total', 'IsrShrinksPerSec and IsrExpandsPerSec, as the controller decided', [
       [{ change: 'shrink' }, isrShrinks.value],
       [{ change: 'expand' }, isrExpansions.value],

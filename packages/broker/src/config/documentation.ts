@@ -101,6 +101,8 @@ const BROKER: Sentences = {
   'log.journal':
     'Whether small batches of all partitions of a data directory are synced to the disk together, in one file.',
   'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
+  'unclean.recovery.timeout.ms':
+    'How long a replica that had an unclean shutdown waits for the other candidates before it leads without comparing logs with them.',
   'log.write.caching': 'The write.caching of topics that do not set it.',
   'max.connections': 'The largest number of open connections.',
   'max.connections.per.ip': 'The largest number of open connections from one address.',

@@ -27,6 +27,8 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('object.store', null, { importance: 'high' }),
   // Principals, separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
+  // The name and the default are those of KIP-966.
+  int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0 }),
 ]
 
 export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [

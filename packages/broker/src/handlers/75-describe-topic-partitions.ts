@@ -117,7 +117,7 @@ function describePartition(
     replicaNodes: partition.replicas,
     isrNodes: partition.isr,
     eligibleLeaderReplicas: partition.elr ?? [],
-    lastKnownElr: partition.lastKnownLeader === undefined ? [] : [partition.lastKnownLeader],
+    lastKnownElr: partition.lastKnownElr ?? [],
     offlineReplicas: offlineReplicas(image, partition, listener),
   }
 }

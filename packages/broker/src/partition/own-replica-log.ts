@@ -1,4 +1,4 @@
-/** Answers the controller of this process what the broker's own replica has, for an unclean election. */
+/** Answers the controller of this process what the broker's own replica has, for an unclean recovery or election. */
 import type { ReplicaQuestion } from '../metadata/controller/replica-log-questions.ts'
 import type { ReplicaLog } from '../metadata/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'

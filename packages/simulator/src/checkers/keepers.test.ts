@@ -1,44 +1,38 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
 import { Keepers } from './keepers.ts'
 
-const killed = (nowMs: number) => ({ power: false, isStarting: false, nowMs })
-const withoutPower = (nowMs: number) => ({ power: true, isStarting: false, nowMs })
+function sets(fields: Partial<PartitionImage>): PartitionImage {
+  return { index: 0, replicas: [1, 2, 3], isr: [], leader: -1, leaderEpoch: 0, partitionEpoch: 0, ...fields }
+}
 
-test('records may be lost once no trusted replica is left and the last leader has lost its power', () => {
-  const keepers = new Keepers()
-  keepers.update({ isr: [1, 2], elr: [3], leader: 1 }, 0)
-  keepers.died(1, withoutPower(10))
-  keepers.died(3, withoutPower(20))
+test('records may be lost only when every candidate has lost power', () => {
+  const keepers = new Keepers(() => true)
+  keepers.update(sets({ isr: [1], elr: [3], lastKnownElr: [2] }), 0)
+  keepers.lostPower(1, 10)
+  keepers.lostPower(3, 20)
   assert.equal(keepers.excusedMs, Number.NEGATIVE_INFINITY)
-  keepers.died(2, withoutPower(30))
+  keepers.lostPower(2, 30)
   assert.equal(keepers.excusedMs, 30)
 })
 
-test('if one broker was only killed, no record may be lost, whoever leads meanwhile', () => {
-  const keepers = new Keepers()
-  keepers.update({ isr: [1, 2], leader: 1 }, 0)
-  keepers.died(2, withoutPower(10))
-  keepers.died(1, killed(20))
-  keepers.update({ isr: [2], elr: [1], leader: 2 }, 30)
-  assert.equal(keepers.excusedMs, Number.NEGATIVE_INFINITY)
-})
-
-test('records may be lost if a replica that has lost its power is elected before its session ends', () => {
-  const keepers = new Keepers()
-  keepers.update({ isr: [1, 2], leader: 1 }, 0)
-  keepers.died(2, withoutPower(10))
-  keepers.died(1, killed(20))
-  keepers.update({ isr: [2], leader: 2 }, 30)
+test('records may be lost if a replica that has lost power is the only candidate before its session ends', () => {
+  const keepers = new Keepers(() => false)
+  keepers.update(sets({ isr: [1, 2] }), 0)
+  keepers.lostPower(2, 10)
+  keepers.update(sets({ isr: [2] }), 30)
   assert.equal(keepers.excusedMs, 30)
 })
 
-test('a replica that has left the in-sync set and joined it again is trusted', () => {
-  const keepers = new Keepers()
-  keepers.update({ isr: [1, 2], leader: 1 }, 0)
-  keepers.died(1, withoutPower(10))
-  keepers.update({ isr: [2], leader: 2 }, 10)
-  keepers.update({ isr: [2, 1], leader: 2 }, 10)
-  keepers.died(2, withoutPower(20))
-  assert.equal(keepers.excusedMs, Number.NEGATIVE_INFINITY)
+test('a replica that has rejoined the ISR is intact', () => {
+  for (const lastKnownElr of [[], [1]]) {
+    const keepers = new Keepers(() => true)
+    keepers.update(sets({ isr: [1, 2] }), 0)
+    keepers.lostPower(1, 10)
+    keepers.update(sets({ isr: [2], lastKnownElr }), 10)
+    keepers.update(sets({ isr: [2, 1] }), 10)
+    keepers.lostPower(2, 20)
+    assert.equal(keepers.excusedMs, Number.NEGATIVE_INFINITY)
+  }
 })

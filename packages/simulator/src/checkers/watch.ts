@@ -43,7 +43,7 @@ export class ClusterWatch {
   readonly #observed = new WeakMap<Partition, Observed>()
   readonly #lines: LogLines
   readonly #life: Life
-  readonly #keepers = new Keepers()
+  readonly #keepers = new Keepers((id) => this.#cluster.serving(id) !== null)
   readonly #invariants: Invariants
   #lostPowerMs = Number.NEGATIVE_INFINITY
   #isOverMemory = false
@@ -80,9 +80,9 @@ export class ClusterWatch {
   look(calmSinceMs: number | null): void {
     const nowMs = this.#cluster.time.monotonicMs()
     if (this.#cluster.revision !== this.#revision) this.#lookAtMetadata()
-    for (const { id, ...how } of this.#cluster.takeDeaths()) {
-      this.#keepers.died(id, { ...how, nowMs })
-      if (how.power) this.#lostPowerMs = nowMs
+    for (const { id } of this.#cluster.takeDeaths().filter(({ power }) => power)) {
+      this.#keepers.lostPower(id, nowMs)
+      this.#lostPowerMs = nowMs
     }
     this.#lines.look()
     for (const id of this.#cluster.ids) {
@@ -159,7 +159,8 @@ export class ClusterWatch {
 
   #changed(name: string, before: PartitionImage, after: PartitionImage): void {
     const elr = after.elr === undefined ? '' : `, elr ${after.elr}`
-    this.#log(`${name}-${after.index}: leader ${after.leader} in epoch ${after.leaderEpoch}, isr ${after.isr}${elr}`)
+    const sets = `isr ${after.isr}${elr}${after.lastKnownElr === undefined ? '' : `, in doubt ${after.lastKnownElr}`}`
+    this.#log(`${name}-${after.index}: leader ${after.leader} in epoch ${after.leaderEpoch}, ${sets}`)
     if (after.leader < 0) this.#events.count('partition without leader')
     else if (after.leaderEpoch !== before.leaderEpoch) this.#events.count('leader elected')
     if (name === GROUPS && after.leader !== before.leader && after.leader >= 0) this.#events.count('coordinator moved')

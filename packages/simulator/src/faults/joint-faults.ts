@@ -59,7 +59,7 @@ export class JointFaults {
   /** All machines lose their power. Only synced data are left, and one of the disks may be lost too. */
   #powerOfAll(id: number): void {
     const { cluster, random, later } = this.#host
-    const isDiskGone = random.below(2) === 0 && this.#processes.isSpare(id) && !this.#leadsCached(id)
+    const isDiskGone = random.below(2) === 0 && this.#processes.isSpare(id)
     for (const one of cluster.ids) if (cluster.isRunning(one)) this.#processes.end(one, { power: true })
     if (isDiskGone) this.#processes.replaceDisk(id)
     // The brokers start one after another, or all at once.
@@ -119,16 +119,6 @@ export class JointFaults {
         if (stopped.size === cluster.ids.length || cluster.time.monotonicMs() >= endMs || this.#isHealed) restart()
       })
     }
-  }
-
-  /**
-   * With write.caching only the last leader is trusted after that. If its disk is lost, an operator has to allow an unclean
-   * election.
-   */
-  #leadsCached(id: number): boolean {
-    const topics = [...this.#host.cluster.image.topicsByName.values()]
-    const cached = topics.filter(({ configs }) => configs.get('write.caching') === 'true')
-    return cached.some(({ partitions }) => partitions.some(({ leader }) => leader === id))
   }
 
   /**

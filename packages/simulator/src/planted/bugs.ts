@@ -117,8 +117,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LIVENESS,
-        from: 'brokers.filter((broker) => broker.lostData).map((broker) => broker.id)',
-        to: '[] as number[]',
+        from: 'brokers.filter((broker) => broker.lostData)',
+        to: 'brokers.slice(0, 0)',
       },
     ],
   },
@@ -342,6 +342,59 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         file: 'broker/src/metadata/controller/broker-plans.ts',
         from: 'before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch',
         to: 'false',
+      },
+    ],
+  },
+  {
+    name: 'crashed-replica-stays-eligible',
+    focus: 'journal',
+    what: 'KIP-966: a replica that has lost synced records in a crash stays in the ISR or the ELR',
+    edits: [{ file: LIVENESS, from: 'brokers.filter((broker) => broker.stoppedUncleanly)', to: 'brokers.slice(0, 0)' }],
+  },
+  {
+    name: 'recovery-does-not-wait',
+    focus: 'journal',
+    what: 'A replica in doubt leads before the other candidates have reported their logs',
+    edits: [
+      {
+        file: 'broker/src/metadata/controller/election-scheduler.ts',
+        from: "if (leftMs <= 0) return 'timeout'",
+        to: "return 'timeout'",
+      },
+    ],
+  },
+  {
+    name: 'stopped-leader-stays',
+    focus: 'operations',
+    what: 'Under a new controller a fenced broker stays the leader, and an unclean election is "not needed"',
+    edits: [
+      {
+        file: LIVENESS,
+        from: 'if (partition.replicas.length === 1) {',
+        to: 'if (partition.replicas.length === 1 || (isr.length === 0 && !doubted.includes(partition.leader) && withLosses.length === 0 && mayComeBack(image, partition.leader, options))) {',
+      },
+      {
+        file: 'broker/src/metadata/controller/leader-election-plans.ts',
+        from: 'if (hasLeader(image, partition) && isAsWanted)',
+        to: 'if (partition.leader !== NO_LEADER && isAsWanted)',
+      },
+    ],
+  },
+  {
+    name: 'one-directory-loses-all-logs',
+    focus: 'journal',
+    what: 'A broker that starts without an unused log directory is no candidate for any of its partitions',
+    edits: [{ file: LIVENESS, from: 'intactLogs?.get(topic.id)?.has(partition.index) !== true', to: 'true' }],
+  },
+  {
+    name: 'unclean-election-undeletes',
+    focus: 'operations',
+    what: 'An unclean election prefers a replica with deleted records to an empty one that is up to date',
+    edits: [
+      {
+        file: 'broker/src/metadata/controller/replica-logs.ts',
+        from: 'logs.filter(({ endOffset }) => endOffset > deletedBelow)',
+        to: 'logs.filter(({ startOffset, endOffset }) => endOffset > startOffset)',
       },
     ],
   },

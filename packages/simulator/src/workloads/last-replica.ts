@@ -51,6 +51,8 @@ export class LastReplica implements Workload {
   /** The cluster has confirmed that the records below this offset are deleted. */
   #deletedTo = 0
   #finalStart = 0
+  /** An election was answered with ELECTION_NOT_NEEDED while the stopped broker was the leader. */
+  #wasNotNeeded = false
   #left = 'no last replica has been lost'
   #running: Promise<void> = Promise.resolve()
 
@@ -70,6 +72,7 @@ export class LastReplica implements Workload {
   }
 
   check(logs: FinalLogs): string[] {
+    if (this.#wasNotNeeded) return ['election skipped: ELECTION_NOT_NEEDED for a partition whose leader has stopped']
     const values = new Set(logs(PLACE).records.map(({ value }) => value))
     const gone = ['of all', 'of two'].slice(this.#deletedTo).filter((value) => !values.has(value))
     if (this.#finalStart < this.#deletedTo) {
@@ -119,7 +122,7 @@ export class LastReplica implements Workload {
       await start(id, { isDiskLost: id === last })
       await time.sleep(this.#random.below(START_PAUSE_MS_MAX))
     }
-    if (isByCommand) await this.#until(async () => await this.#elect())
+    if (isByCommand) await this.#until(async () => await this.#elect(last))
     await this.#until(() => leaderOf(PLACE) >= 0)
     log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
@@ -134,10 +137,11 @@ export class LastReplica implements Workload {
     this.#deletedTo = done.logStartOffset
   }
 
-  async #elect(): Promise<boolean> {
-    const { client } = this.#options
+  async #elect(stopped: number): Promise<boolean> {
+    const { client, leaderOf } = this.#options
     const elections = electLeaders(client, 'unclean', { partitions: [PLACE], timeoutMs: TIMEOUT_MS })
     const [done] = await elections.catch(() => [])
+    this.#wasNotNeeded ||= done?.error?.error === 'ELECTION_NOT_NEEDED' && leaderOf(PLACE) === stopped
     return done?.error === null
   }
 

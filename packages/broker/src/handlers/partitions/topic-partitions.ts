@@ -5,6 +5,7 @@
 import {
   aliveBrokers,
   endpointOf,
+  hasLeader,
   type MetadataImage,
   NO_CONTROLLER,
   NO_LEADER,
@@ -46,8 +47,8 @@ function successor({ replicas, isr }: PartitionImage, brokerId: number): number 
 export type LeaderState = 'reachable' | 'unavailable' | 'not on this listener'
 
 export function leaderState(image: MetadataImage, partition: PartitionImage, listener: string): LeaderState {
-  const broker = image.brokers.get(partition.leader)
-  if (partition.leader === NO_LEADER || broker === undefined || broker.fenced) return 'unavailable'
+  if (!hasLeader(image, partition)) return 'unavailable'
+  const broker = image.brokers.get(partition.leader)!
   return endpointOf(broker, listener) === undefined ? 'not on this listener' : 'reachable'
 }
 

@@ -205,7 +205,9 @@ export interface RegisterBroker {
   readonly directories: readonly Uuid[]
   /** The generation of the data in each log directory, by its id. */
   readonly generations: ReadonlyMap<Uuid, number>
-  /** The broker epoch of the last process, if everything that it wrote is on the disk; null if some of it may be lost. */
+  /** Whether the log directory with this id has the log of a partition. Asked only if the broker has lost data. Left out: none has. */
+  readonly hasLog?: (directory: Uuid, partition: { readonly topicName: string; readonly index: number }) => boolean
+  /** The broker epoch of the last process, if it shut down cleanly; otherwise null. */
   readonly stoppedEpoch: number | null
   /** The supported features. The first broker of a cluster finalizes their initial levels. */
   readonly features: readonly SupportedFeature[]

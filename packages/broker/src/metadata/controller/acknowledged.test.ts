@@ -29,9 +29,11 @@ import {
 import type { ChangeSet } from '../store/metadata-store.ts'
 import { planRegisterBroker } from './broker-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
-import { planBalanceLeaders } from './leader-election-plans.ts'
+import { planBalanceLeaders, planElectLeaders, uncleanQuestions } from './leader-election-plans.ts'
 import { planLiveness, planUnregisterBroker } from './liveness-plans.ts'
+import { possibleLeaders } from './partition-change.ts'
 import { planAlterReassignments } from './reassignment-plans.ts'
+import { placeKey } from './replica-logs.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const IDS = [1, 2, 3, 4]
@@ -59,7 +61,8 @@ class Life {
   readonly #acknowledged = new Set<number>()
   #settings: { minInSync: number; isCaching: boolean }
   #incarnations = 0
-  #records = 0
+  /** The leader epoch of each record, by its number. */
+  readonly #epochs = [-1]
 
   constructor(seed: number, isCaching: boolean) {
     this.#random = seededRandom(seed)
@@ -87,8 +90,8 @@ class Life {
     const event = events[this.#random.below(events.length)]!
     const id = IDS[this.#random.below(IDS.length)]!
     this.#do(event, id)
-    const { leader, isr, elr, lastKnownLeader, replicas } = this.partition
-    const sets = `replicas ${replicas}, isr ${isr}, elr ${elr}, last ${lastKnownLeader}`
+    const { leader, isr, elr, lastKnownElr, replicas } = this.partition
+    const sets = `replicas ${replicas}, isr ${isr}, elr ${elr}, last ${lastKnownElr}`
     this.history.push(`${event} ${id}: leader ${leader}, ${sets}, ${JSON.stringify(this.#settings)}`)
     this.check()
   }
@@ -122,6 +125,7 @@ class Life {
     else if (event === 'start' && !isRunning) this.#start(id)
     else if (event === 'unregister' && !isRunning) this.#unregister(id)
     else if (event === 'stop' && isRunning) this.#end(id, event)
+    else if (event === 'damage') this.#damage(id)
     else if (event === 'copy') this.#copy(id)
     else if (event === 'restore' && !isRunning) this.#restore(id)
     else if (event === 'kill' || event === 'power failure') this.#end(id, event)
@@ -199,7 +203,7 @@ class Life {
     if (this.leader === null) return
     const { isr, elr = [] } = this.partition
     const machine = this.#machine(this.leader)
-    machine.log.push(++this.#records)
+    machine.log.push(this.#epochs.push(this.partition.leaderEpoch) - 1)
     const isEnough = elr.length === 0 && isr.length >= requiredInSync(this.partition, this.#settings.minInSync)
     if (!isEnough || !isr.every((id) => this.#isRunning(id))) return
     if (!this.#settings.isCaching) machine.synced = machine.log.length
@@ -245,10 +249,34 @@ class Life {
     const options = { config, isGraceOver: this.#random.below(4) > 0, seenSessions: new Map() }
     for (let plans = 0; ; plans++) {
       const sets = planLiveness(this.image, options)
-      if (sets.length === 0) return
+      if (sets.length === 0) return this.#compareLogs()
       assert.ok(plans < 100, 'It never ends')
       this.#write(sets.slice(0, this.#random.below(4) === 0 ? 1 : sets.length))
     }
+  }
+
+  /** An unclean recovery whose timeout never passes. */
+  #compareLogs(): void {
+    for (const { leaderEpoch, brokerIds } of uncleanQuestions(this.image, null, config)) {
+      const states = brokerIds.map((id) => {
+        const { log } = this.#machine(id)
+        const lastEpoch = log.length === 0 ? null : this.#epochs[log.at(-1)!]!
+        return [id, this.#isRunning(id) ? { startOffset: 0, endOffset: log.length, lastEpoch } : 'silent'] as const
+      })
+      const known = new Map([[placeKey(TOPIC, 0), { leaderEpoch, states: new Map(states) }]])
+      const options = { config, known, recovery: 'complete' } as const
+      this.#write(planElectLeaders(this.image, { election: 'unclean', partitions: null }, options).sets)
+    }
+  }
+
+  /** A crash that loses synced records unnoticed, while another candidate has all that were acknowledged. */
+  #damage(id: number): void {
+    if (!this.#isRunning(id)) return
+    const isComplete = (other: number): boolean => this.#acknowledged.isSubsetOf(new Set(this.#machine(other).log))
+    if (!possibleLeaders(this.partition).some((other) => other !== id && isComplete(other))) return
+    const machine = this.#machine(id)
+    machine.synced = this.#random.below(machine.synced + 1)
+    this.#end(id, 'power failure')
   }
 
   #machine(id: number): Machine {
@@ -312,4 +340,8 @@ test('every leader has all acknowledged records, also if brokers come back with 
 
 test('with write.caching whoever leads has all that was acknowledged while no machine fails', async () => {
   await live({ isCaching: true, events: [...ADMINS, 'switch caching'] })
+})
+
+test('every leader has all acknowledged records, also if crashes lose synced records of all candidates but one', async () => {
+  await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage'] })
 })

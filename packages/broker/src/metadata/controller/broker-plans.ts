@@ -16,10 +16,13 @@ import {
 import { featureRanges, type SupportedFeature } from '../image/features.ts'
 import type { MetadataImage, Uuid } from '../image/metadata-image.ts'
 import type { ChangeSet } from '../store/metadata-store.ts'
+import { possibleLeaders } from './partition-change.ts'
 import type { Plan } from './plan.ts'
 
 /** Kafka's size of a block. Ids that a broker has not used when it stops are lost. */
 export const PRODUCER_ID_BLOCK = 1000
+/** The logs that a registration lists as intact: 660 KB at worst, which fits into a commit. Further ones are treated as lost. */
+export const INTACT_LOGS_MAX = 20_000
 
 /**
  * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. The broker is fenced until it has
@@ -47,7 +50,8 @@ export function planRegisterBroker(
   const isAnyMissing = (before?.directories ?? []).some((one) => !directories.includes(one))
   const lostData = before?.lostData === true || isAnyMissing || outdatedDirectories(image, command).length > 0
   const stoppedUncleanly = before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch
-  const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, lostData, stoppedUncleanly }
+  const past = { lostData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
+  const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, ...past }
   const ranges = featureRanges(features)
   const supports = {
     incarnation,
@@ -71,6 +75,31 @@ export function planRegisterBroker(
     ],
     deletes: [],
   }
+}
+
+/**
+ * The logs that a broker with lost data has in a log directory of the current generation, of the partitions that it may lead. A log
+ * that an earlier, unfinished start has found lost stays so: that start may have created it empty.
+ */
+function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
+  const { id, directories, hasLog = () => false } = command
+  const before = image.brokers.get(id)
+  const used = [...(image.brokerData.get(id)?.directories.keys() ?? before?.directories ?? [])]
+  const outdated = outdatedDirectories(image, command)
+  const current = directories.filter((one) => used.includes(one) && !outdated.includes(one))
+  const intact = new Map<Uuid, Set<number>>()
+  let count = 0
+  for (const { id: topicId, name: topicName, partitions } of image.topicsById.values()) {
+    for (const partition of partitions) {
+      const { index } = partition
+      if (partition.replicas.length === 1 || !possibleLeaders(partition).includes(id)) continue
+      if (before?.lostData === true && before.intactLogs?.get(topicId)?.has(index) !== true) continue
+      if (!current.some((directory) => hasLog(directory, { topicName, index }))) continue
+      intact.set(topicId, (intact.get(topicId) ?? new Set<number>()).add(index))
+      if (++count === INTACT_LOGS_MAX) return intact
+    }
+  }
+  return intact
 }
 
 /**

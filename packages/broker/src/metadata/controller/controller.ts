@@ -59,7 +59,7 @@ import { planFailedLogs } from './failed-log-plans.ts'
 import { planUpdateFeatures } from './feature-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 import { IsrRequests } from './isr-requests.ts'
-import { planBalanceLeaders, planElectLeaders } from './leader-election-plans.ts'
+import { planBalanceLeaders, planElectLeaders, type Recovery } from './leader-election-plans.ts'
 import { planUnregisterBroker } from './liveness-plans.ts'
 import { MetadataWriter } from './metadata-writer.ts'
 import type { PartitionChangeCounters } from './partition-change-counters.ts'
@@ -91,7 +91,7 @@ export interface ControllerOptions extends WithProbes {
   readonly billOf?: (payer: Payer) => Bill
   /** With the dynamic changes of the newest image. */
   readonly config: () => BrokerConfig
-  /** Asks brokers what their replicas have, before an unclean election. */
+  /** Asks brokers what their replicas have, before an unclean recovery or election. */
   readonly replicaLogs: Pick<ReplicaLogQuestions, 'ask'>
   readonly random: Random
   readonly clock: Clock
@@ -213,7 +213,9 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>> {
-    if (elections.election === 'unclean') return this.#electUncleanly(elections.partitions, this.#stop.signal)
+    if (elections.election === 'unclean') {
+      return this.#electUncleanly(elections.partitions, { recovery: 'unclean', ended: this.#stop.signal })
+    }
     const config = this.#options.config
     return this.#operateOne((image) => planElectLeaders(image, elections, { config: config() }))
   }
@@ -248,11 +250,15 @@ export class Controller implements ControllerClient, AsyncDisposable {
     await this.#lastOperation
   }
 
-  #electUncleanly(partitions: ElectLeaders['partitions'], ended: AbortSignal): Promise<Outcome<ElectedPartition[]>> {
+  #electUncleanly(
+    partitions: ElectLeaders['partitions'],
+    how: { recovery: Recovery; ended: AbortSignal },
+  ): Promise<Outcome<ElectedPartition[]>> {
     return electUncleanly(partitions, {
       ...this.#options,
+      ...how,
       image: () => this.#options.watcher.image,
-      ended,
+      counters: this.changes,
       operate: (plan) => this.#operateOne(plan),
     })
   }
@@ -344,7 +350,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
       writer: this.#writer,
       stopping: this.#stop.signal,
       inTurn: (operation) => this.#inTurn(operation),
-      electUncleanly: (partitions) => this.#electUncleanly(partitions, ended),
+      electUncleanly: (partitions, recovery) => this.#electUncleanly(partitions, { recovery, ended }),
       onFailure: (error) => this.#failed(error),
     })
     this.#term = term

@@ -97,10 +97,10 @@ test('a replica that has lost its files is not taken into the in-sync set by an 
   assert.deepEqual(after(outside, { one }), { ...outside, elr: [], leaderEpoch: 4, partitionEpoch: 8 })
   assert.equal(after(outside).partitionEpoch, 7, 'its log will have everything')
   assert.equal(after({ ...outside, replicas: [2, 3] }, { one }).partitionEpoch, 7, 'it is no replica any more')
-  const last = { leader: NO_LEADER, isr: [], lastKnownLeader: 1 }
+  const last = { leader: NO_LEADER, isr: [], lastKnownElr: [1] }
   const image = clusterImage([last])
   const next = written(image, planFailedLogs(image, { brokerId: 1, brokerEpoch: 11, logs: [one] }, CONFIG).sets)
-  assert.deepEqual([partitionIn(next).leader, partitionIn(next).lastKnownLeader], [NO_LEADER, undefined])
+  assert.deepEqual([partitionIn(next).leader, partitionIn(next).lastKnownElr], [NO_LEADER, undefined])
 })
 
 test('the epoch rises above those of a copied log, also of the only replica, and nothing else changes', () => {

@@ -15,7 +15,7 @@ import type { BrokerConfig } from '../../config.ts'
 import type { Outcome } from '../commands/controller-client.ts'
 import type { FailedLog, FailedLogs } from '../commands/partition-commands.ts'
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '../image/metadata-image.ts'
-import { changePartition, possibleLeaders, withoutEarlierRequests } from './partition-change.ts'
+import { changePartition, lastKnownElrOf, possibleLeaders, withoutEarlierRequests } from './partition-change.ts'
 import { electionRules, PartitionChanges, type TopicRules } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 
@@ -85,6 +85,10 @@ function withoutLog(
   // The files of a log that was open in this process may be restored. If the log was never open, its records are lost for good.
   if (isLost && failedEpoch < 0) return after
   const isLate = failedEpoch >= 0 && leaderEpoch > failedEpoch
+  if (!isLate && lastKnownElrOf(after).some(isEligible)) {
+    // A live replica in doubt may have all records. The logs are compared, also this one if it is open again in time.
+    return changePartition(before, { isr: others, lost, doubted: [brokerId] }, { ...rules, isEligible })
+  }
   if (rules.allowsUnclean && !isLate && before.replicas.some(isEligible)) {
     // An unclean election follows. It asks this replica, too, whose log may be open again by then.
     return changePartition(before, { isr: others, lost: [brokerId] }, { ...rules, isEligible })

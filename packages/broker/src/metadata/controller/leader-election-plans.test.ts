@@ -5,7 +5,7 @@ import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan
 import type { ElectLeaders } from '../commands/controller-client.ts'
 import type { MetadataImage, PartitionImage } from '../image/metadata-image.ts'
 import {
-  dueUncleanElections,
+  dueElections,
   isAnswered,
   planBalanceLeaders,
   planElectLeaders,
@@ -148,7 +148,7 @@ test('answers from another leader epoch, or without a replica that has come back
 test('unclean elections are due by themselves only where the topic allows them and no replica can lead cleanly', () => {
   const due = (partition: Partial<PartitionImage>, configs = UNCLEAN, fenced: readonly number[] = [1]) => {
     const options = { config: CONFIG, isGraceOver: true, seenSessions: new Map() }
-    return dueUncleanElections(clusterImage([partition], { configs, fenced }), options).length === 1
+    return dueElections(clusterImage([partition], { configs, fenced }), options).length === 1
   }
   const leaderless = { leader: -1, isr: [], elr: [1] }
   assert.ok(due(leaderless))
@@ -161,10 +161,18 @@ test('unclean elections are due by themselves only where the topic allows them a
 test('a new controller waits with unclean elections for replicas that it has not seen go', () => {
   const image = clusterImage([{ leader: -1, isr: [], elr: [1] }], { configs: UNCLEAN, fenced: [1] })
   const due = (isGraceOver: boolean, seen: readonly (readonly [number, string])[]) =>
-    dueUncleanElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })
+    dueElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })
   const { leaderEpoch } = image.topicsByName.get('t')!.partitions[0]!
-  const places = PLACES.map((place) => ({ ...place, leaderEpoch }))
+  const places = PLACES.map((place) => ({ ...place, topicId: TOPIC_ID, leaderEpoch, isUnclean: true, awaited: [1] }))
   assert.deepEqual(due(false, []), [])
   assert.deepEqual(due(false, [[1, image.brokers.get(1)!.incarnation]]), places)
   assert.deepEqual(due(true, []), places)
+})
+
+test('a partition whose leader is fenced has no leader: an election that cannot take place answers with an error', () => {
+  const image = clusterImage([{ replicas: [1], isr: [1], leader: 1 }], { fenced: [1] })
+  const errorOf = (election: ElectLeaders['election']) =>
+    planElectLeaders(image, { election, partitions: PLACES }, { config: CONFIG }).success[0]!.error
+  assert.equal(errorOf('unclean'), 'ELIGIBLE_LEADERS_NOT_AVAILABLE')
+  assert.equal(errorOf('preferred'), 'PREFERRED_LEADER_NOT_AVAILABLE')
 })

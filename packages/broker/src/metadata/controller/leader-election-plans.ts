@@ -1,27 +1,61 @@
-/** Leader elections on request (ElectLeaders), the regular election of preferred leaders, and unclean elections. Pure. */
+/** Leader elections on request (ElectLeaders), the regular election of preferred leaders, and elections that compare logs. Pure. */
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { BrokerConfig } from '../../config.ts'
 import type { ElectedPartition, ElectLeaders } from '../commands/controller-client.ts'
 import {
+  hasLeader,
   isEligible,
   type MetadataImage,
   NO_LEADER,
   type PartitionImage,
   type TopicImage,
+  type Uuid,
 } from '../image/metadata-image.ts'
 import type { ChangeSet } from '../store/metadata-store.ts'
 import { type LivenessOptions, mayComeBack } from './liveness-plans.ts'
-import { changePartition, type ElectionRules } from './partition-change.ts'
+import { changePartition, type ElectionRules, lastKnownElrOf, possibleLeaders } from './partition-change.ts'
 import { editPartitions, electionRules, PartitionChanges } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 import type { ReplicaQuestion } from './replica-log-questions.ts'
-import { describeReplicas, type KnownReplicas, mostComplete, placeKey, type ReplicaStates } from './replica-logs.ts'
+import {
+  describeReplicas,
+  type KnownReplicas,
+  mostComplete,
+  placeKey,
+  type ReplicaStates,
+  recovered,
+} from './replica-logs.ts'
 
 type Election = ElectLeaders['election']
 type Places = NonNullable<ElectLeaders['partitions']>
 
-/** A partition that has no leader in this leader epoch. */
-export type DueElection = Places[number] & { readonly leaderEpoch: number }
+/**
+ * Which replica an election that compares logs may choose:
+ * - `complete`: the best candidate, when all candidates have reported;
+ * - `timeout`: the best candidate that has reported, because `unclean.recovery.timeout.ms` has passed;
+ * - `unclean`: as `complete`, and otherwise the best of all live replicas.
+ */
+export type Recovery = 'complete' | 'timeout' | 'unclean'
+
+/** A partition that has no leader in this leader epoch, and may get one by a comparison of logs. */
+export interface DueElection {
+  readonly topicId: Uuid
+  readonly topic: string
+  readonly index: number
+  readonly leaderEpoch: number
+  /** Whether an unclean election is allowed now. */
+  readonly isUnclean: boolean
+  /** The candidates whose brokers are unavailable. */
+  readonly awaited: readonly number[]
+}
+
+interface ElectionOptions {
+  readonly config: BrokerConfig
+  /** The answers to `uncleanQuestions`. */
+  readonly known?: KnownReplicas
+  /** Default: `unclean`. */
+  readonly recovery?: Recovery
+}
 
 const NONE_KNOWN: KnownReplicas = new Map()
 
@@ -34,7 +68,7 @@ const NONE_KNOWN: KnownReplicas = new Map()
 export function planElectLeaders(
   image: MetadataImage,
   { election, partitions }: ElectLeaders,
-  { config, known = NONE_KNOWN }: { config: BrokerConfig; known?: KnownReplicas },
+  { config, known = NONE_KNOWN, recovery = 'unclean' }: ElectionOptions,
 ): Plan<ElectedPartition[]> {
   const changes = new PartitionChanges(image)
   const rulesOf = electionRules(image, config)
@@ -42,9 +76,10 @@ export function planElectLeaders(
     const topic = image.topicsByName.get(topicName)
     const partition = topic && changes.get(topic.id, index)
     if (topic === undefined || partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION' }
-    if (hasLeader(partition, election)) return { error: 'ELECTION_NOT_NEEDED' }
+    const isAsWanted = election === 'unclean' || partition.leader === partition.replicas[0]
+    if (hasLeader(image, partition) && isAsWanted) return { error: 'ELECTION_NOT_NEEDED' }
     const states = known.get(placeKey(topic.id, index))
-    const { next, replicas } = electedBy(election, partition, { rules: rulesOf(topic), states })
+    const { next, replicas } = electedBy(election, partition, { rules: rulesOf(topic), states, recovery })
     const told = replicas === undefined ? {} : { replicas }
     if (next === partition || next.leader === NO_LEADER) return { error: NOBODY[election], ...told }
     changes.set(topic.id, next)
@@ -64,8 +99,8 @@ export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): 
   const rulesOf = electionRules(image, config)
   return editPartitions(image, (partition, topic: TopicImage) => {
     // `liveness-plans.ts` elects leaders for partitions without one.
-    if (partition.leader === NO_LEADER || hasLeader(partition, 'preferred')) return partition
-    const { next } = electedBy('preferred', partition, { rules: rulesOf(topic) })
+    if (!hasLeader(image, partition) || partition.leader === partition.replicas[0]) return partition
+    const next = changePartition(partition, { leader: 'preferred' }, rulesOf(topic))
     return next.leader === partition.replicas[0] ? next : partition
   })
 }
@@ -104,20 +139,21 @@ export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): bool
 }
 
 /**
- * The partitions that get a leader by an unclean election now, because `unclean.leader.election.enable` is set and nothing else
- * can give them a leader. After the start of a cluster this waits for replicas whose brokers may come back.
+ * The partitions that only a comparison of logs can give a leader: a live replica is in doubt, or `unclean.leader.election.enable`
+ * is set. After the start of a cluster an unclean election waits for replicas whose brokers may come back.
  */
-export function dueUncleanElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
+export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)
   return [...image.topicsByName.values()].flatMap((topic) => {
-    const leaderless = topic.partitions.filter(({ leader }) => leader === NO_LEADER)
-    if (leaderless.length === 0 || !rulesOf(topic).allowsUnclean) return []
-    const due = leaderless.filter((partition) => {
-      return (
-        needsUnclean(partition, rulesOf(topic)) && !partition.replicas.some((id) => mayComeBack(image, id, options))
-      )
+    const leaderless = topic.partitions.filter((partition) => !hasLeader(image, partition))
+    return leaderless.flatMap((partition) => {
+      const rules = rulesOf(topic)
+      const { index, leaderEpoch, replicas } = partition
+      const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayComeBack(image, id, options))
+      if (!(isUnclean || lastKnownElrOf(partition).some(rules.isEligible)) || !needsUnclean(partition, rules)) return []
+      const awaited = possibleLeaders(partition).filter((id) => !rules.isEligible(id))
+      return [{ topicId: topic.id, topic: topic.name, index, leaderEpoch, isUnclean, awaited }]
     })
-    return due.map(({ index, leaderEpoch }) => ({ topic: topic.name, index, leaderEpoch }))
   })
 }
 
@@ -126,27 +162,28 @@ const NOBODY = {
   unclean: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
 } as const satisfies { readonly [E in Election]: ErrorName }
 
-function hasLeader({ leader, replicas }: PartitionImage, election: Election): boolean {
-  return election === 'preferred' ? leader === replicas[0] : leader !== NO_LEADER
-}
-
 /** Whether a replica is live, but none can lead cleanly. */
 function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean {
   if (partition.leader !== NO_LEADER || !partition.replicas.some(rules.isEligible)) return false
   return changePartition(partition, {}, rules).leader === NO_LEADER
 }
 
-/** `replicas`: what each replica has, if that has decided. */
+/** `replicas`: what each replica has, if the leader may lack acknowledged records or there is none. */
 function electedBy(
   election: Election,
   partition: PartitionImage,
-  { rules, states }: { rules: ElectionRules; states?: ReplicaStates | undefined },
+  { rules, states, recovery }: { rules: ElectionRules; states: ReplicaStates | undefined; recovery: Recovery },
 ): { next: PartitionImage; replicas?: string } {
   if (election === 'preferred') return { next: changePartition(partition, { leader: 'preferred' }, rules) }
   const clean = changePartition(partition, {}, rules)
   if (clean.leader !== NO_LEADER || states?.leaderEpoch !== partition.leaderEpoch) return { next: clean }
   const live = partition.replicas.filter(rules.isEligible)
-  const uncleanLeader = mostComplete({ ...partition, replicas: live }, states)
+  const best = recovered(partition, { live, states })
+  if (best !== undefined && (best.isComplete || recovery === 'timeout')) {
+    const next = changePartition(partition, { recoveredLeader: best.leader }, rules)
+    return best.isComplete ? { next } : { next, replicas: describeReplicas(states, best.leader) }
+  }
+  const uncleanLeader = recovery === 'unclean' ? mostComplete({ ...partition, replicas: live }, states) : undefined
   const replicas = describeReplicas(states, uncleanLeader)
   if (uncleanLeader === undefined) return { next: partition, replicas }
   return { next: changePartition(partition, { uncleanLeader }, rules), replicas }

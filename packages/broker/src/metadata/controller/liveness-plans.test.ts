@@ -29,6 +29,13 @@ const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
 /** By the id of a log directory. */
 type Generations = { readonly [directory: string]: number }
 
+interface Start {
+  readonly stoppedEpoch?: number | null
+  readonly generations?: Generations
+  /** The indexes of the partitions in each log directory. */
+  readonly logs?: { readonly [directory: string]: readonly number[] }
+}
+
 /** The store's documents, and the controller's steps on them. */
 class Metadata {
   image: MetadataImage = emptyImage
@@ -81,11 +88,12 @@ class Metadata {
   register(
     id: number,
     directories = [`directory-of-${id}`],
-    { stoppedEpoch = null, generations = {} }: { stoppedEpoch?: number | null; generations?: Generations } = {},
+    { stoppedEpoch = null, generations = {}, logs = {} }: Start = {},
   ): void {
     const incarnation = `incarnation-${++this.#incarnations}`
     const known = { directories, stoppedEpoch, generations: new Map(Object.entries(generations)) }
-    const broker = { ...plaintext(id), incarnation, ...known }
+    const hasLog = (directory: string, { index }: { index: number }) => logs[directory]?.includes(index) === true
+    const broker = { ...plaintext(id), incarnation, hasLog, ...known }
     this.write(planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' }))
   }
 
@@ -96,7 +104,7 @@ class Metadata {
   }
 
   come(...ids: readonly number[]): void {
-    for (const id of ids) this.register(id)
+    for (const id of ids) this.register(id, undefined, { stoppedEpoch: this.image.brokers.get(id)?.epoch ?? null })
     for (const id of ids) this.alive(id)
     this.reconcile()
   }
@@ -141,6 +149,11 @@ class Metadata {
     const { leader, isr, elr = [], leaderEpoch } = this.image.topicsById.get(TOPIC)!.partitions[index]!
     return [leader, isr, elr, leaderEpoch]
   }
+
+  inDoubt(): readonly number[] {
+    return this.image.topicsById.get(TOPIC)!.partitions[0]!.lastKnownElr ?? []
+  }
+
   fenced(): number[] {
     return [...this.image.brokers.values()].filter((broker) => broker.fenced).map(({ id }) => id)
   }
@@ -258,18 +271,16 @@ test('a replica that lost its disk leaves both sets also while the partition wai
       { isr: [], leader: -1 },
     )
     metadata.dies(1)
-    metadata.register(1)
+    metadata.register(1, undefined, { stoppedEpoch: metadata.image.brokers.get(1)!.epoch })
     metadata.register(2, ['another-directory'])
     metadata.alive(2)
     metadata.reconcile({ isGraceOver: false })
-    assert.deepEqual(metadata.partition(), [1, [1], [], 1])
     assert.deepEqual(metadata.fenced(), [1, 3])
-    metadata.reconcile()
     assert.deepEqual(metadata.partition(), [-1, [], [1], 2])
   }
 })
 
-test('a replica with older data than the broker had leaves both sets; after a crash it keeps its places', () => {
+test('a replica with older data than the broker had leaves both sets; with current data it keeps its places', () => {
   const comesBack = (generations: Generations): Metadata => {
     const metadata = cluster({ 'min.insync.replicas': '2' })
     const directories = new Map(['directory-of-1', 'y'].map((id) => [id, `/${id}`]))
@@ -279,9 +290,15 @@ test('a replica with older data than the broker had leaves both sets; after a cr
       metadata.reconcile()
     }
     assert.deepEqual(metadata.partition(), [-1, [], [2, 1], 1])
-    metadata.register(1, ['directory-of-1', 'y', 'z'], { generations })
+    metadata.register(1, ['directory-of-1', 'y', 'z'], {
+      generations,
+      stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
+    })
     // A process that ends here has changed nothing, and the next one decides alike.
-    metadata.register(1, ['directory-of-1', 'y', 'z'], { generations })
+    metadata.register(1, ['directory-of-1', 'y', 'z'], {
+      generations,
+      stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
+    })
     metadata.alive(1)
     metadata.reconcile()
     return metadata
@@ -462,11 +479,9 @@ test('without eligible leader replicas, too, the last one in sync does not lead 
   assert.deepEqual(metadata.partition(), [-1, [], [], 1])
 })
 
-const CACHING = { 'min.insync.replicas': '2', 'log.write.caching': 'true' }
-
 /** All three have died, 3 first and 1 last. */
-function allDied(settings: { [key: string]: string }): Metadata {
-  const metadata = cluster(settings)
+function allDied(): Metadata {
+  const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
     metadata.reconcile()
@@ -475,52 +490,25 @@ function allDied(settings: { [key: string]: string }): Metadata {
   return metadata
 }
 
-test('with write.caching a replica that comes back from a crash is no eligible leader: the last leader is waited for', () => {
-  const metadata = allDied(CACHING)
-  metadata.comeBack(2, 'crash')
-  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
-  metadata.comeBack(1, 'crash')
-  assert.deepEqual(metadata.partition(), [1, [1], [], 2])
-})
-
-test('with write.caching a replica that was stopped in order, or whose topic caches nothing, is an eligible leader', () => {
-  for (const [settings, after] of [
-    [CACHING, 'stop'],
-    [{ 'min.insync.replicas': '2' }, 'crash'],
+test('a replica that returns from a crash is in doubt, and waits for an eligible one, which leads if it shut down cleanly', () => {
+  for (const [first, second] of [
+    [1, 2],
+    [2, 1],
   ] as const) {
-    const metadata = allDied(settings)
-    metadata.comeBack(2, after)
-    assert.deepEqual(metadata.partition(), [2, [2], [1], 2])
+    const metadata = allDied()
+    metadata.comeBack(first, 'crash')
+    assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[-1, [], [second], 1], [first]])
+    metadata.comeBack(second, 'stop')
+    assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[second, [second], [], 2], [first]])
   }
 })
 
-test('a replica that left while write.caching was on is judged by that, also once it was switched off', () => {
-  const metadata = allDied(CACHING)
-  metadata.configure({ 'min.insync.replicas': '2' })
-  metadata.comeBack(2, 'crash')
-  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
-  metadata.comeBack(1, 'crash')
-  assert.deepEqual(metadata.partition(), [1, [1], [], 2])
-})
-
-test('with write.caching the last leader that comes back from a crash waits for a replica that may have more', () => {
-  for (const after of ['stop', 'crash'] as const) {
-    const metadata = allDied(CACHING)
-    metadata.comeBack(1, 'crash')
-    assert.deepEqual(metadata.partition(), [-1, [], [2], 1])
-    const [known] = metadata.image.topicsById.get(TOPIC)!.partitions
-    assert.equal(known!.lastKnownLeader, 1)
-    metadata.comeBack(2, after)
-    assert.deepEqual(metadata.partition(), after === 'stop' ? [2, [2], [], 2] : [1, [1], [], 2])
-  }
-})
-
-test('with write.caching a last leader that waits for a replica leads once that one is forgotten, and is not forgotten itself', () => {
-  const metadata = allDied(CACHING)
+test('a replica in doubt leads once the other candidate is unregistered, and cannot be unregistered itself then', () => {
+  const metadata = allDied()
   metadata.comeBack(1, 'crash')
   metadata.unregister(2)
   assert.deepEqual(metadata.partition(), [1, [1], [], 2])
-  const other = allDied(CACHING)
+  const other = allDied()
   other.comeBack(1, 'crash')
   other.dies(1)
   other.reconcile()
@@ -529,30 +517,52 @@ test('with write.caching a last leader that waits for a replica leads once that 
   assert.equal(other.refusalToUnregister(1), 'INVALID_REQUEST')
 })
 
-test('with write.caching a crash counts until the replicas have lost their places, also when a stop in order follows it', () => {
-  const metadata = allDied(CACHING)
+test('a clean shutdown after a crash does not remove the doubt', () => {
+  const metadata = allDied()
   metadata.register(2)
   metadata.comeBack(2, 'stop')
+  assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[-1, [], [1], 1], [2]])
+})
+
+for (const level of [0, 1]) {
+  test(`at ELR level ${level}, brokers that crash and restart before the controller notices all become candidates in doubt`, () => {
+    const metadata = cluster()
+    metadata.put(FEATURES_KEY, encodeFeatures(new Map([['eligible.leader.replicas.version', level]])))
+    for (const id of [1, 2, 3]) {
+      metadata.dies(id)
+      metadata.register(id)
+      metadata.alive(id)
+    }
+    metadata.reconcile({ isGraceOver: false })
+    assert.deepEqual([metadata.partition(), metadata.inDoubt(), metadata.fenced()], [[-1, [], [], 1], [2, 3, 1], []])
+  })
+}
+
+test('a fenced broker does not stay the leader of a partition with other replicas, also under a new controller', () => {
+  const metadata = cluster()
+  metadata.topic({ isr: [1] }, {})
+  metadata.dies(1)
+  metadata.register(1, undefined, { stoppedEpoch: metadata.image.brokers.get(1)!.epoch })
+  metadata.reconcile({ isGraceOver: false })
   assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
 })
 
-test('with write.caching brokers that all crashed at once, and come back in any order, lead again', () => {
-  for (const order of [
-    [1, 2, 3],
-    [3, 2, 1],
-    [2, 1, 3],
-  ]) {
-    const metadata = cluster(CACHING)
-    for (const id of order) metadata.dies(id)
-    for (const id of order) {
-      metadata.register(id)
-      metadata.alive(id)
-      metadata.reconcile({ isGraceOver: false })
-    }
-    metadata.reconcile()
-    const [leader, isr] = metadata.partition()
-    assert.ok(isr.includes(leader), `${order}`)
-  }
+test('a broker that returns without a log directory loses only the logs that are not in its other directories', () => {
+  const metadata = new Metadata()
+  metadata.register(1, ['a', 'b'])
+  metadata.alive(1)
+  metadata.come(2, 3)
+  metadata.topic({ isr: [1] }, { isr: [1] })
+  metadata.dies(1)
+  metadata.register(1, ['a', 'new'], { logs: { a: [0], new: [1] } })
+  // This start has created the lost log empty, and has crashed.
+  metadata.register(1, ['a', 'new'], { logs: { a: [0, 1] } })
+  metadata.dies(2)
+  metadata.dies(3)
+  metadata.alive(1)
+  metadata.reconcile()
+  assert.deepEqual([metadata.partition(0)[0], metadata.partition(1)[0]], [1, -1])
+  assert.equal(metadata.image.brokers.get(1)!.intactLogs, undefined)
 })
 
 test('a change after which the controller does not look at its partitions leaves nothing to do', () => {

@@ -23,7 +23,7 @@ import {
 } from '../image/metadata-image.ts'
 import type { ChangeSet } from '../store/metadata-store.ts'
 import { wantedReplicas } from './internal-topics.ts'
-import { assignmentOf, changePartition, elrOf, possibleLeaders } from './partition-change.ts'
+import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'
 import { editPartitions, electionRules, type PartitionEdit } from './partition-writes.ts'
 import { placeableBroker, spreadOverRacks } from './placement.ts'
 import type { Plan } from './plan.ts'
@@ -65,8 +65,8 @@ export function planLiveness(image: MetadataImage, options: LivenessOptions): Ch
 /**
  * Whether `planLiveness` may return changes for `image` if it returned none for `before`. Either brokers or sessions have
  * changed, or settings: unclean.leader.election.enable may give a partition a leader, and min.insync.replicas may end its
- * eligible leader replicas. So may the level of the feature that they belong to. Also true if a partition has lost its leader,
- * because an unclean election may follow.
+ * eligible leader replicas. So may the level of the feature that they belong to. Also true if a partition without a leader
+ * has changed, because an election may be due (`election-scheduler.ts`).
  */
 export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
@@ -78,9 +78,12 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
     const [known, topic] = [topicsById.get(id), image.topicsById.get(id)]
     if (topic === undefined) return false
     if (known?.configs === topic.configs) {
-      return topic.partitions.some(({ leader }, i) => leader === NO_LEADER && known.partitions[i]?.leader !== NO_LEADER)
+      return topic.partitions.some(
+        ({ leader, partitionEpoch }, i) =>
+          leader === NO_LEADER && known.partitions[i]?.partitionEpoch !== partitionEpoch,
+      )
     }
-    return topic.partitions.some(({ leader, elr }) => leader === NO_LEADER || elr !== undefined)
+    return !topic.partitions.every(isLedByIsrAlone)
   })
 }
 
@@ -130,7 +133,10 @@ export function planUnregisterBroker(
   return { sets: [...sets, removal], success: null }
 }
 
-/** Also true if the broker was restarted before its session expired: the session then belongs to another incarnation. */
+/**
+ * The one answer to whether a broker is gone. Also true if it was restarted before its session expired: the session then belongs to
+ * another incarnation.
+ */
 function isGone(image: MetadataImage, broker: BrokerRegistration, options: LivenessOptions): boolean {
   const session = image.sessions.get(broker.id)
   if (session !== undefined) return session.incarnation !== broker.incarnation
@@ -201,53 +207,28 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
 }
 
 /** Removes ineligible brokers from the in-sync sets and from leadership, and elects leaders for partitions without one. */
-function edit(image: MetadataImage, { config, isGraceOver }: LivenessOptions): PartitionEdit {
-  const rulesOf = electionRules(image, config)
-  const eligible = new Map<number, boolean>()
-  for (const id of image.brokers.keys()) eligible.set(id, isEligible(image, id))
+function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
+  const rulesOf = electionRules(image, options.config)
+  const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
   const brokers = [...image.brokers.values()]
-  const lost = brokers.filter((broker) => broker.lostData).map((broker) => broker.id)
-  const unclean = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
-  const mayReturn = (id: number): boolean => {
-    const broker = image.brokers.get(id)
-    if (broker === undefined) return false
-    return isReady(image, broker) || (!isGraceOver && !image.sessions.has(id))
-  }
+  const withLosses = brokers.filter((broker) => broker.lostData)
+  const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
   return (partition, topic) => {
-    if (isInOrder(partition, eligible)) return partition
-    const isr = partition.isr.filter((id) => eligible.get(id) === true)
-    const rules = rulesOf(topic)
-    // A single replica leads whatever it has lost: no other broker has the lost records.
-    const isAlone = partition.replicas.length === 1
-    const gone = isAlone ? [] : lost
-    const isDoubted = rules.doubtsUncleanStops || partition.elrCached === true
-    const doubted = isAlone || !isDoubted ? [] : unclean
-    const next = changePartition(partition, { isr, lost: gone, doubted }, rules)
-    const isTrusted = !lost.includes(partition.leader) && !doubted.includes(partition.leader)
-    // The leader has just registered, and no other replica can lead. It stays the leader, which saves a change when it is ready.
-    const isKept = next.leader === NO_LEADER && mayReturn(partition.leader) && isTrusted
-    return isKept ? without(partition, [...gone, ...doubted]) : next
+    if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
+    const isr = partition.isr.filter((id) => eligible.has(id))
+    if (partition.replicas.length === 1) {
+      // A single replica leads whatever it has lost. It stays the leader while its broker starts, which saves a change.
+      const isKept = mayComeBack(image, partition.leader, options)
+      return isKept ? partition : changePartition(partition, { isr }, rulesOf(topic))
+    }
+    const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
+    return changePartition(partition, { isr, lost: lost.map(({ id }) => id), doubted }, rulesOf(topic))
   }
 }
 
-/**
- * Keeps the leader, and removes replicas without their data from both sets. This must happen now: the registration no longer
- * says that the data is lost once the broker is unfenced.
- */
-function without(partition: PartitionImage, lost: readonly number[]): PartitionImage {
-  const { elr: _, elrCached, ...rest } = partition
-  const isr = partition.isr.filter((id) => !lost.includes(id))
-  const elr = elrOf(partition).filter((id) => !lost.includes(id))
-  if (isr.length === partition.isr.length && elr.length === elrOf(partition).length) return partition
-  const after = { ...rest, isr, partitionEpoch: partition.partitionEpoch + 1 }
-  return elr.length === 0 ? after : { ...after, elr, ...(elrCached === true && { elrCached }) }
-}
-
-/** A quick check. False for a partition with eligible leader replicas, which depend on settings and on how brokers stopped. */
-function isInOrder({ isr, elr = [], leader }: PartitionImage, eligible: ReadonlyMap<number, boolean>): boolean {
-  if (leader === NO_LEADER || elr.length > 0) return false
-  for (const id of isr) if (eligible.get(id) !== true) return false
-  return true
+/** False for a partition with candidates outside the ISR, which depend on settings and on how brokers shut down. */
+function isLedByIsrAlone({ leader, elr, lastKnownElr }: PartitionImage): boolean {
+  return leader !== NO_LEADER && elr === undefined && lastKnownElr === undefined
 }
 
 /** Compares the revision, because the broker may register again at the same moment. */

@@ -10,24 +10,18 @@ function image(partition: Partial<PartitionImage>): MetadataImage {
 }
 
 const rows: [string, Partial<PartitionImage>, Partial<PartitionImage>, number[]][] = [
-  ['a replica in sync takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [0, 1, 0]],
-  ['a replica that was not in sync leads', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1, 1]],
-  ['an eligible replica leads', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 0, 1]],
-  [
-    'the last known leader leads again',
-    { leader: -1, isr: [], lastKnownLeader: 3 },
-    { leader: 3, isr: [3] },
-    [0, 0, 1],
-  ],
-  ['a follower has caught up', { leader: 1, isr: [1] }, { leader: 1, isr: [1, 2] }, [0, 0, 1]],
-  ['the leader is lost', { leader: 1, isr: [1] }, { leader: -1, isr: [1] }, [0, 0, 0]],
+  ['a replica in sync takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
+  ['a replica that was not in sync leads', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1]],
+  ['an eligible replica leads', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 1]],
+  ['a follower has caught up', { leader: 1, isr: [1] }, { leader: 1, isr: [1, 2] }, [0, 1]],
+  ['the leader is lost', { leader: 1, isr: [1] }, { leader: -1, isr: [1] }, [0, 0]],
 ]
 
 for (const [name, before, after, expected] of rows) {
-  test(`${name}: counted as unclean elections, shrinks and expansions ${expected}`, () => {
+  test(`${name}: counted as shrinks and expansions ${expected}`, () => {
     const changes = new PartitionChangeCounters()
     changes.count(image(before), image(after))
-    const { uncleanElections, isrShrinks, isrExpansions } = changes
-    assert.deepEqual([uncleanElections.value, isrShrinks.value, isrExpansions.value], expected)
+    const { isrShrinks, isrExpansions } = changes
+    assert.deepEqual([isrShrinks.value, isrExpansions.value], expected)
   })
 }

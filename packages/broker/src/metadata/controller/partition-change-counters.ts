@@ -1,12 +1,13 @@
-/** Counts what the controller has changed at partitions, from the images before and after a commit. */
+/** Counts what the controller has changed at partitions. `unclean-elections.ts` counts its own elections. */
 import { Counter } from '@ottla/base/counters.ts'
 import type { MetadataImage, PartitionImage } from '../image/metadata-image.ts'
 import { imageChange } from '../image/topic-changes.ts'
-import { elrOf } from './partition-change.ts'
 
 export class PartitionChangeCounters {
   /** Leaders that may lack acknowledged records. */
   readonly uncleanElections = new Counter()
+  /** Leaders that were chosen among replicas in doubt: with the logs of all candidates, or after the timeout. */
+  readonly uncleanRecoveries = { complete: new Counter(), timeout: new Counter() }
   readonly isrShrinks = new Counter()
   readonly isrExpansions = new Counter()
 
@@ -20,9 +21,7 @@ export class PartitionChangeCounters {
     }
   }
 
-  #countOne(before: PartitionImage, { leader, isr }: PartitionImage): void {
-    const isLeaderKnown = [before.leader, before.lastKnownLeader, ...before.isr, ...elrOf(before)].includes(leader)
-    if (leader >= 0 && !isLeaderKnown && !before.isr.some((id) => isr.includes(id))) this.uncleanElections.add()
+  #countOne(before: PartitionImage, { isr }: PartitionImage): void {
     if (before.isr.some((id) => !isr.includes(id))) this.isrShrinks.add()
     if (isr.some((id) => !before.isr.includes(id))) this.isrExpansions.add()
   }

@@ -17,7 +17,6 @@ const rules = (alive: readonly number[], fields: Partial<ElectionRules> = {}): E
   isEligible: (id) => alive.includes(id),
   minInSyncReplicas: 2,
   usesElr: true,
-  doubtsUncleanStops: false,
   ...fields,
 })
 
@@ -127,14 +126,18 @@ test('a renewed leader stays and gets a new epoch: it may have lost what was not
   assert.deepEqual(found, { isr: [1, 2, 3], leader: 1, elr: [], epochs: [1, 1] })
 })
 
-test('a partition waits for its last in-sync replica, also if that was in sync and unable to lead at a change', () => {
-  const doubts = rules([3], { doubtsUncleanStops: true })
+test('replicas in doubt stay candidates, and lead only after a comparison, or if there is nothing to compare', () => {
   const leaderless = partition({ isr: [1], elr: [2], leader: -1 })
-  const next = changePartition(leaderless, { isr: [], doubted: [1] }, doubts)
-  assert.deepEqual([next.isr, next.elr, next.lastKnownLeader], [[], [2], 1])
-  const alone = changePartition(next, { doubted: [2] }, doubts)
-  assert.deepEqual([alone.isr, alone.elr, alone.lastKnownLeader], [[], undefined, 1])
-  assert.equal(changePartition(alone, {}, rules([1, 2, 3])).leader, 1)
+  const next = changePartition(leaderless, { isr: [], doubted: [1] }, rules([1]))
+  assert.deepEqual([next.leader, next.isr, next.elr, next.lastKnownElr], [-1, [], [2], [1]])
+  assert.equal(changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader, 2, 'one that is not in doubt')
+  const both = changePartition(next, { doubted: [2] }, rules([1, 2]))
+  assert.deepEqual([both.leader, both.elr, both.lastKnownElr], [-1, undefined, [1, 2]])
+  const led = changePartition(both, { recoveredLeader: 2 }, rules([1, 2]))
+  assert.deepEqual([led.leader, led.isr, led.lastKnownElr], [2, [2], [1]])
+  assert.equal(changePartition(led, { isr: [2, 3] }, rules([2, 3])).lastKnownElr, undefined)
+  assert.equal(changePartition(both, { lost: [2] }, rules([1])).leader, 1)
+  assert.equal(changePartition(both, { lost: [2] }, rules([1, 3])).leader, -1, 'replica 3 may continue its log')
 })
 
 test('where eligible leader replicas are switched off, one of them that stays a replica is remembered', () => {
@@ -143,6 +146,6 @@ test('where eligible leader replicas are switched off, one of them that stays a 
   const next = changePartition(leaderless, { assignment: { replicas: [1, 2], adding: [], removing: [] } }, off)
   assert.deepEqual([next.isr, next.elr, next.leader], [[2], undefined, -1])
   assert.deepEqual(changePartition(leaderless, { lost: [4] }, off).isr, [2])
-  const known = partition({ isr: [], lastKnownLeader: 3, leader: -1 })
-  assert.deepEqual(changePartition(known, {}, off).isr, [3])
+  const known = partition({ isr: [], lastKnownElr: [3], leader: -1 })
+  assert.deepEqual(changePartition(known, {}, off).lastKnownElr, [3])
 })

@@ -1,14 +1,14 @@
 /**
  * The next state of one partition when replicas are added, removed or fall behind: its in-sync set (ISR), its leader, its
- * eligible leader replicas (ELR, KIP-966), its reassignment (KIP-455) and its epochs. Pure. `liveness-plans.ts`,
+ * eligible leader replicas (ELR, KIP-966) and last known ELR, its reassignment (KIP-455) and its epochs. Pure. `liveness-plans.ts`,
  * `isr-plans.ts` and `reassignment-plans.ts` build their plans with it.
  *
  * Invariants:
- * - A leader is in the ISR. A partition without a leader accepts no writes. The ISR and the ELR share no member.
+ * - A leader is in the ISR. A partition without a leader accepts no writes. The three sets share no member.
  * - A replica that leaves the ISR while fewer than `requiredInSync` stay in it joins the ELR. The high watermark does
  *   not move until enough replicas are back, so this replica has everything that was ever acknowledged.
- * - A replica that may have lost acknowledged records in a crash leaves the ELR. If it was the last leader, it is remembered,
- *   and leads again when both sets are empty.
+ * - A replica that may have lost records in a crash is in doubt: it moves to the last known ELR, for as long as it would have
+ *   been in the ELR. It leads only after the logs were compared (`replica-logs.ts`), or if there is nothing to compare it with.
  * - The change that brings the last target replica of a reassignment into the ISR also ends the reassignment.
  * - When a broker stops being a replica, the leader epoch rises, so that its late requests are refused.
  */
@@ -22,11 +22,6 @@ export interface ElectionRules {
   readonly minInSyncReplicas: number
   /** Whether the feature eligible.leader.replicas.version is finalized. */
   readonly usesElr: boolean
-  /**
-   * Whether a replica may lack its last acknowledged records after its broker crashed: the topic has `write.caching`. Not
-   * used without eligible leader replicas.
-   */
-  readonly doubtsUncleanStops: boolean
 }
 
 /** The replicas of a partition, and how a reassignment changes them. */
@@ -42,12 +37,14 @@ export interface PartitionChange {
   readonly assignment?: Assignment
   /** The new ISR; left out: as it is. */
   readonly isr?: readonly number[]
-  /** Replicas whose data is gone. They leave both sets. */
+  /** Replicas whose data is gone. They leave all sets. */
   readonly lost?: readonly number[]
-  /** Replicas that may lack acknowledged records. They leave both sets; the last leader is remembered. */
+  /** Replicas that may lack acknowledged records. They leave the ISR and the ELR for the last known ELR. */
   readonly doubted?: readonly number[]
   /** `keep` the leader where it can stay, elect the `preferred` one where it can lead, or make a `renewed` epoch. */
   readonly leader?: 'keep' | 'preferred' | 'renewed'
+  /** If no member of the ISR or the ELR can lead, this replica does, which the comparison of the logs has chosen. */
+  readonly recoveredLeader?: number
   /** An unclean election: if no other replica can lead, this one does, although it may lack acknowledged records. */
   readonly uncleanLeader?: number
 }
@@ -69,13 +66,16 @@ export function createdPartition(index: number, replicas: readonly number[], rul
 export function changePartition(before: PartitionImage, change: PartitionChange, rules: ElectionRules): PartitionImage {
   const { assignment, sets } = nextMembers(before, change, rules)
   const held = { ...before, replicas: assignment.replicas }
-  const known = lastKnownLeader({ ...before, replicas: assignment.replicas }, change, sets)
-  const { leader, isr, elr } = electLeader(held, { ...sets, known }, { change, rules })
-  const lastKnown = leader === NO_LEADER ? known : undefined
+  const { leader, ...elected } = electLeader(held, sets, { change, rules })
+  const { isr } = elected
+  // From now on the high watermark moves without the replicas outside the ISR.
+  const mayCommit = leader !== NO_LEADER && (!rules.usesElr || isr.length >= requiredOf(assignment, rules))
+  const { elr, lastKnownElr } = mayCommit ? { elr: [], lastKnownElr: [] } : elected
   const isOneGone = before.replicas.some((id) => !assignment.replicas.includes(id))
   const isRenewed = (change.leader === 'renewed' || isOneGone) && leader !== NO_LEADER
   const isLeaderChanged = leader !== before.leader || isRenewed
-  const isSameSets = sameSet(isr, before.isr) && sameSet(elr, elrOf(before)) && lastKnown === before.lastKnownLeader
+  const isSameSets =
+    sameSet(isr, before.isr) && sameSet(elr, elrOf(before)) && sameSet(lastKnownElr, lastKnownElrOf(before))
   if (!isLeaderChanged && isSameSets && isSameAssignment(assignment, assignmentOf(before))) return before
   assert(leader === NO_LEADER || isr.includes(leader), 'A leader is in sync')
   assert(
@@ -91,8 +91,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     leaderEpoch: before.leaderEpoch + (isLeaderChanged ? 1 : 0),
     partitionEpoch: before.partitionEpoch + 1,
     ...(elr.length > 0 && { elr }),
-    ...(elr.length > 0 && (rules.doubtsUncleanStops || before.elrCached === true) && { elrCached: true }),
-    ...(lastKnown !== undefined && { lastKnownLeader: lastKnown }),
+    ...(lastKnownElr.length > 0 && { lastKnownElr }),
     ...(assignment.adding.length > 0 && { addingReplicas: assignment.adding }),
     ...(assignment.removing.length > 0 && { removingReplicas: assignment.removing }),
   }
@@ -129,6 +128,10 @@ function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
   return staying(assignment).every((id) => isr.includes(id))
 }
 
+function requiredOf({ replicas, adding }: Assignment, rules: ElectionRules): number {
+  return requiredInSync({ replicas, addingReplicas: adding }, rules.minInSyncReplicas)
+}
+
 function staying({ replicas, removing }: Assignment): readonly number[] {
   return replicas.filter((id) => !removing.includes(id))
 }
@@ -137,9 +140,13 @@ export function elrOf(partition: PartitionImage): readonly number[] {
   return partition.elr ?? []
 }
 
-/** The replicas that lead, or can be elected without an unclean election. */
-export function possibleLeaders({ isr, elr = [], lastKnownLeader }: PartitionImage): readonly number[] {
-  return [...isr, ...elr, ...(lastKnownLeader === undefined ? [] : [lastKnownLeader])]
+export function lastKnownElrOf(partition: PartitionImage): readonly number[] {
+  return partition.lastKnownElr ?? []
+}
+
+/** The candidates for leadership: the replicas that have all committed records, or had them before a crash. */
+export function possibleLeaders({ isr, elr = [], lastKnownElr = [] }: PartitionImage): readonly number[] {
+  return [...isr, ...elr, ...lastKnownElr]
 }
 
 /**
@@ -153,70 +160,58 @@ export function withoutEarlierRequests(partition: PartitionImage): PartitionImag
 interface Sets {
   readonly isr: readonly number[]
   readonly elr: readonly number[]
-}
-
-/** The last leader, if it is in neither set. Counts only while the partition has no leader. */
-function lastKnownLeader(before: PartitionImage, { lost = [] }: PartitionChange, next: Sets): number | undefined {
-  // In the order in which they left: the members of the ISR stayed longer than those of the ELR.
-  const inTurn = [...elrOf(before), ...before.isr]
-  const last = before.lastKnownLeader ?? (before.leader === NO_LEADER ? inTurn.at(-1) : before.leader)
-  if (last === undefined || next.isr.includes(last) || next.elr.includes(last)) return undefined
-  return before.replicas.includes(last) && !lost.includes(last) ? last : undefined
+  readonly lastKnownElr: readonly number[]
 }
 
 function nextSets(before: PartitionImage, change: PartitionChange, rules: ElectionRules): Sets {
-  const lost = [...(change.lost ?? []), ...(change.doubted ?? [])]
-  const wanted = (change.isr ?? before.isr).filter((id) => before.replicas.includes(id) && !lost.includes(id))
-  if (!rules.usesElr) return { isr: wanted.length > 0 ? wanted : lastMember(before, lost), elr: [] }
-  const enough = requiredInSync(before, rules.minInSyncReplicas)
-  if (wanted.length >= enough) return { isr: wanted, elr: [] }
-  // After min.insync.replicas was lowered, the high watermark has moved without the members of the ELR.
-  const eligible = before.isr.length >= enough ? [] : elrOf(before)
-  // The last leader is the last of them: see lastKnownLeader.
-  const led = before.isr.filter((id) => id === before.leader)
-  const candidates = [...eligible, ...before.isr.filter((id) => !eligible.includes(id) && !led.includes(id)), ...led]
-  const elr = candidates.filter((id) => before.replicas.includes(id) && !wanted.includes(id) && !lost.includes(id))
-  return { isr: wanted, elr }
-}
-
-/** Without the ELR feature, the last in-sync replica stays in the ISR while it has its data. Only it may lead again. */
-function lastMember(before: PartitionImage, lost: readonly number[]): readonly number[] {
-  const { isr, leader, lastKnownLeader } = before
-  const isKept = (id: number): boolean => before.replicas.includes(id) && !lost.includes(id)
-  const kept = isr.filter(isKept)
-  if (kept.includes(leader)) return [leader]
-  // If its data is lost too, the ISR becomes empty. It would lead with an empty log, and the followers would truncate theirs.
-  if (isr.length > 0) return kept.slice(0, 1)
-  // The feature was switched off while the ISR was empty.
-  const known = lastKnownLeader === undefined ? [] : [lastKnownLeader]
-  return [...known, ...elrOf(before)].filter(isKept).slice(-1)
+  const { lost = [], doubted = [] } = change
+  const hasLog = (id: number): boolean => before.replicas.includes(id) && !lost.includes(id)
+  const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
+  const enough = rules.usesElr ? requiredInSync(before, rules.minInSyncReplicas) : 1
+  if (wanted.length >= enough) return { isr: wanted, elr: [], lastKnownElr: [] }
+  // After min.insync.replicas was lowered, the high watermark has moved without the replicas outside the ISR.
+  const hasMoved = before.leader !== NO_LEADER && before.isr.length >= enough
+  const outside = hasMoved ? [] : [...lastKnownElrOf(before), ...elrOf(before)]
+  // In the order in which they left, so the leader is the last.
+  const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
+  const candidates = [...outside, ...inSync].filter((id) => hasLog(id) && !wanted.includes(id))
+  const isInDoubt = (id: number): boolean => doubted.includes(id) || lastKnownElrOf(before).includes(id)
+  const lastKnownElr = candidates.filter(isInDoubt)
+  const elr = candidates.filter((id) => !isInDoubt(id))
+  // Without the ELR feature, the last in-sync replica stays in the ISR in its place.
+  return rules.usesElr ? { isr: wanted, elr, lastKnownElr } : { isr: elr.slice(-1), elr: [], lastKnownElr }
 }
 
 function electLeader(
   before: PartitionImage,
-  { isr, elr, known }: Sets & { known: number | undefined },
+  sets: Sets,
   { change, rules }: { change: PartitionChange; rules: ElectionRules },
 ): Sets & { leader: number } {
-  const mayLead = (id: number): boolean => isr.includes(id) && rules.isEligible(id)
+  const { isr, elr } = sets
+  const live = before.replicas.filter(rules.isEligible)
+  const inSync = live.filter((id) => isr.includes(id))
   const preferred = before.replicas[0]!
-  if (change.leader === 'preferred' && mayLead(preferred)) return { leader: preferred, isr, elr }
-  if (mayLead(before.leader)) return { leader: before.leader, isr, elr }
-  const inSync = before.replicas.find(mayLead)
-  if (inSync !== undefined) return { leader: inSync, isr, elr }
-  const eligible = isr.length === 0 ? before.replicas.find((id) => elr.includes(id) && rules.isEligible(id)) : undefined
-  if (eligible !== undefined) return leadsAlone(eligible, elr)
-  const isNobodyLeft = isr.length === 0 && elr.length === 0
-  if (isNobodyLeft && known !== undefined && rules.isEligible(known)) return leadsAlone(known, elr)
-  const { uncleanLeader } = change
-  if (uncleanLeader !== undefined && before.replicas.includes(uncleanLeader) && rules.isEligible(uncleanLeader)) {
-    // The ELR is cleared: records that only its members have are given up, so none of them may lead later.
-    return { leader: uncleanLeader, isr: [uncleanLeader], elr: [] }
-  }
-  return { leader: NO_LEADER, isr, elr }
+  if (change.leader === 'preferred' && inSync.includes(preferred)) return { ...sets, leader: preferred }
+  if (inSync.includes(before.leader)) return { ...sets, leader: before.leader }
+  if (inSync.length > 0) return { ...sets, leader: inSync[0]! }
+  const eligible = isr.length === 0 ? live.find((id) => elr.includes(id)) : undefined
+  const alone = eligible ?? onlyChoice(sets, live) ?? live.find((id) => id === change.recoveredLeader)
+  if (alone !== undefined) return leadsAlone(alone, sets)
+  const unclean = live.find((id) => id === change.uncleanLeader)
+  // The other sets are cleared: records that only their members have are given up, so none of them may lead later.
+  if (unclean !== undefined) return { leader: unclean, isr: [unclean], elr: [], lastKnownElr: [] }
+  return { ...sets, leader: NO_LEADER }
 }
 
-function leadsAlone(id: number, elr: readonly number[]): Sets & { leader: number } {
-  return { leader: id, isr: [id], elr: elr.filter((other) => other !== id) }
+/** A replica in doubt that is the only candidate and the only live replica: there is no log to compare it with. */
+function onlyChoice({ isr, elr, lastKnownElr }: Sets, live: readonly number[]): number | undefined {
+  const isOnly = isr.length === 0 && elr.length === 0 && live.length === 1 && sameSet(lastKnownElr, live)
+  return isOnly ? live[0] : undefined
+}
+
+function leadsAlone(leader: number, { elr, lastKnownElr }: Sets): Sets & { leader: number } {
+  const isOther = (id: number): boolean => id !== leader
+  return { leader, isr: [leader], elr: elr.filter(isOther), lastKnownElr: lastKnownElr.filter(isOther) }
 }
 
 function isSameAssignment(left: Assignment, right: Assignment): boolean {

@@ -95,7 +95,6 @@ export function electionRules(
         minInSyncReplicas: settings.number('min.insync.replicas'),
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
         usesElr,
-        doubtsUncleanStops: usesElr && settings.boolean('write.caching'),
       }
       known.set(topic.id, rules)
     }

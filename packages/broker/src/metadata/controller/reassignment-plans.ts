@@ -4,7 +4,7 @@
  *
  * A second reassignment of a partition starts from the replicas before the first one. An added replica of the first that is
  * not a target of the second is removed at once; the others continue. (Kafka treats an added replica of the first as an
- * original replica.) An added replica that may lead (ELR) stays until the target is in sync: so few replicas are in sync that it may
+ * original replica.) An added replica that may lead (ELR, last known ELR) stays until the target is in sync: so few replicas are in sync that it may
  * have the last copy of some records.
  */
 
@@ -25,7 +25,13 @@ import {
   type TopicImage,
 } from '../image/metadata-image.ts'
 import { badAssignment, checkManualAssignment } from './manual-assignment.ts'
-import { type Assignment, assignmentOf, changePartition, elrOf, replicationFactorOf } from './partition-change.ts'
+import {
+  type Assignment,
+  assignmentOf,
+  changePartition,
+  possibleLeaders,
+  replicationFactorOf,
+} from './partition-change.ts'
 import { electionRules, PartitionChanges } from './partition-writes.ts'
 import { attempt, type Plan } from './plan.ts'
 
@@ -101,7 +107,8 @@ function original(partition: PartitionImage): readonly number[] {
 }
 
 function addedEligible(partition: PartitionImage): readonly number[] {
-  return assignmentOf(partition).adding.filter((id) => elrOf(partition).includes(id))
+  const outside = possibleLeaders(partition).filter((id) => !partition.isr.includes(id))
+  return assignmentOf(partition).adding.filter((id) => outside.includes(id))
 }
 
 function checkFactor(partition: PartitionImage, target: readonly number[]): void {

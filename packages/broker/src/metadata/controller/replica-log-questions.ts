@@ -1,5 +1,5 @@
 /**
- * Asks live brokers what their replicas of partitions without a leader have, for an unclean election (`replica-logs.ts`).
+ * Asks live brokers what their replicas of partitions without a leader have, to compare their logs (`replica-logs.ts`).
  *
  * The question is ListOffsets with the replica id of tools, which a broker answers for replicas that do not lead, too. For the
  * latest offset it answers with the leader epoch of the last record. A broker of an earlier version answers with the

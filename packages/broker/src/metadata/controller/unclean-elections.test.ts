@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { equalLogs, type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
 import { encodePartitions, partitionsKey } from '../image/documents.ts'
 import { NO_LEADER, type PartitionImage } from '../image/metadata-image.ts'
@@ -146,6 +147,8 @@ test('an election that fails by an error ends the term, and is not tried again',
   const failures: unknown[] = []
   const term = new Reconciler({
     ...known,
+    clock: broker.timers,
+    logger: new MemoryLogger(),
     epoch: 1,
     ended: ended.signal,
     writer: new MetadataWriter(known),

@@ -9,7 +9,7 @@
  *                                                                  controller's epoch, compared by each of its commits;
  *                                                                  listener: the name of the one for other brokers' calls
  *   brokers/<id>               { v, incarnation, rack, listeners, fenced, epoch, directories?, lostData?,
- *                                                                    stoppedUncleanly? }
+ *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly? }
  *                                                                  epoch null: the revision of this very document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
  *                                machine?, cordoned? }
@@ -29,11 +29,12 @@
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
  *                                                                  while one of them is reassigned: its row goes on
- *                                                                  [… elr (may be empty), adding, removing]. The row of a
- *                                                                  topic with write.caching may go on [… adding, removing,
- *                                                                  [elrCached (1 or 0), lastKnownLeader?]]; that leader
- *                                                                  is also the last entry of elr, because versions that do
- *                                                                  not know the field treat it as eligible
+ *                                                                  [… elr (may be empty), adding, removing]. With a last
+ *                                                                  known ELR it goes on [… adding, removing, [1, last?],
+ *                                                                  others]. `last` is its last member, while there is no
+ *                                                                  leader, and is also appended to elr: earlier versions
+ *                                                                  know only that member, or treat it as eligible. The 1
+ *                                                                  makes them remove crashed brokers from this ELR
  *   configs/<type>/<name>      { v, values: { key: value } }       type: broker, group, client-metrics, link
  *   acls/<entry>               { v }                               an entry of an access control list: a JSON list of
  *                                                                  resource type, pattern type, resource name, principal,
@@ -76,6 +77,7 @@ import {
   type BrokerRegistration,
   type ConfigResourceType,
   isReassigned,
+  NO_LEADER,
   type PartitionImage,
   type ScramUser,
   type SecurityProtocol,
@@ -195,7 +197,12 @@ export function decodeController(text: string): { broker: number; listener: stri
 
 export function encodeBroker(broker: BrokerDocument): string {
   const { incarnation, rack, listeners, fenced, epoch, directories, lostData, stoppedUncleanly } = broker
-  const past = { ...(lostData && { lostData }), ...(stoppedUncleanly === true && { stoppedUncleanly }) }
+  const intact = Array.from(lostData ? (broker.intactLogs ?? []) : [], ([topicId, indexes]) => [topicId, [...indexes]])
+  const past = {
+    ...(lostData && { lostData }),
+    ...(intact.length > 0 && { intactLogs: Object.fromEntries(intact) }),
+    ...(stoppedUncleanly === true && { stoppedUncleanly }),
+  }
   return encode({ incarnation, rack, listeners, fenced, epoch, directories, ...past })
 }
 
@@ -209,8 +216,13 @@ export function decodeBroker(key: string, text: string): BrokerDocument {
     epoch: fields['epoch'] === null ? null : numberOf(fields['epoch']),
     directories: fields['directories'] === undefined ? [] : arrayOf(fields['directories']).map(stringOf),
     lostData: fields['lostData'] === true,
+    ...(fields['intactLogs'] !== undefined && { intactLogs: indexesByTopic(fields['intactLogs']) }),
     ...(fields['stoppedUncleanly'] === true && { stoppedUncleanly: true }),
   }
+}
+
+function indexesByTopic(value: unknown): ReadonlyMap<Uuid, ReadonlySet<number>> {
+  return new Map(Object.entries(objectOf(value)).map(([id, indexes]) => [id, new Set(arrayOf(indexes).map(numberOf))]))
 }
 
 export function encodeSupports(supports: SupportsImage): string {
@@ -312,12 +324,13 @@ export function encodePartitions(partitions: readonly PartitionImage[]): string 
 }
 
 function rowOf(partition: PartitionImage): readonly unknown[] {
-  const { replicas, isr, leader, leaderEpoch, partitionEpoch, elr, elrCached = false, lastKnownLeader } = partition
+  const { replicas, isr, leader, leaderEpoch, partitionEpoch, elr, lastKnownElr } = partition
   const row = [replicas, isr, leader, leaderEpoch, partitionEpoch]
   const moving = [partition.addingReplicas ?? [], partition.removingReplicas ?? []]
-  if (elrCached || lastKnownLeader !== undefined) {
-    const last = lastKnownLeader === undefined ? [] : [lastKnownLeader]
-    return [...row, [...(elr ?? []), ...last], ...moving, [elrCached ? 1 : 0, ...last]]
+  if (lastKnownElr !== undefined) {
+    const last = leader === NO_LEADER ? lastKnownElr.slice(-1) : []
+    const others = lastKnownElr.filter((id) => !last.includes(id))
+    return [...row, [...(elr ?? []), ...last], ...moving, [1, ...last], others]
   }
   if (isReassigned(partition)) return [...row, elr ?? [], ...moving]
   return elr === undefined ? row : [...row, elr]
@@ -422,8 +435,9 @@ export function decodeProducerIds(text: string): number {
 function decodePartition(row: readonly unknown[], index: number): PartitionImage {
   const [replicas, isr, leader, leaderEpoch, partitionEpoch, ...others] = row
   const lists = others.map((list) => arrayOf(list).map(numberOf))
-  const [eligible = [], addingReplicas = [], removingReplicas = [], [elrCached, lastKnownLeader] = []] = lists
-  const elr = eligible.filter((id) => id !== lastKnownLeader)
+  const [eligible = [], addingReplicas = [], removingReplicas = [], [, ...last] = [], doubted = []] = lists
+  const elr = eligible.filter((id) => !last.includes(id))
+  const lastKnownElr = [...doubted, ...last]
   return {
     index,
     replicas: arrayOf(replicas).map(numberOf),
@@ -432,8 +446,7 @@ function decodePartition(row: readonly unknown[], index: number): PartitionImage
     leaderEpoch: numberOf(leaderEpoch),
     partitionEpoch: numberOf(partitionEpoch),
     ...(elr.length > 0 && { elr }),
-    ...(elrCached === 1 && { elrCached: true }),
-    ...(lastKnownLeader !== undefined && { lastKnownLeader }),
+    ...(lastKnownElr.length > 0 && { lastKnownElr }),
     ...(addingReplicas.length > 0 && { addingReplicas }),
     ...(removingReplicas.length > 0 && { removingReplicas }),
   }

@@ -134,9 +134,9 @@ test('a partitions document has a form of its own only while one of its partitio
     [[{ ...partition(0), elr: [2] }, rest], 1],
     [[moving, rest], 2],
     [[{ ...moving, elr: [2] }, rest], 2],
-    [[{ ...partition(0), lastKnownLeader: 1 }, rest], 1],
-    [[{ ...moving, elr: [2], elrCached: true, lastKnownLeader: 1 }, rest], 2],
-    [[{ ...partition(0), elr: [2], elrCached: true }, rest], 1],
+    [[{ ...partition(0), leader: -1, isr: [], lastKnownElr: [2, 1] }, rest], 1],
+    [[{ ...moving, elr: [2], lastKnownElr: [1] }, rest], 2],
+    [[{ ...partition(0), elr: [2], lastKnownElr: [3] }, rest], 1],
     [[{ ...partition(0), addingReplicas: [1] }], 2],
     [[{ ...partition(0), removingReplicas: [1] }], 2],
   ] as const) {

@@ -40,8 +40,12 @@ export interface BrokerRegistration {
    */
   readonly lostData: boolean
   /**
-   * The last process of the broker crashed. Records of topics with `write.caching` may not have reached its disk. Until the
-   * broker is unfenced. Left out: no.
+   * With `lostData`: the logs that were not affected, as partition indexes by topic id. All other logs are lost. Left out: none.
+   */
+  readonly intactLogs?: ReadonlyMap<Uuid, ReadonlySet<number>>
+  /**
+   * The last process of the broker did not shut down cleanly, so its logs may lack their last records. Until the broker is
+   * unfenced. Left out: no.
    */
   readonly stoppedUncleanly?: boolean
   /** The revision of its document, which every change of it compares. */
@@ -104,15 +108,10 @@ export interface PartitionImage {
   /** Eligible leader replicas (KIP-966), while fewer than `min.insync.replicas` are in `isr`; none of them is in it. */
   readonly elr?: readonly number[]
   /**
-   * A member of `elr` left the ISR while the topic had `write.caching`. If its broker crashed, it may lack its last
-   * acknowledged records, whatever the topic's setting is now. Left out: no.
+   * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all committed records,
+   * and may have lost the last ones, so they lead only after their logs were compared. Left out: none.
    */
-  readonly elrCached?: boolean
-  /**
-   * The last leader, if it is not in `elr` because it may lack acknowledged records. It leads again only when `isr` and `elr`
-   * are empty. Set only while there is no leader. Left out: none.
-   */
-  readonly lastKnownLeader?: number
+  readonly lastKnownElr?: readonly number[]
   /** Members of `replicas` that the running reassignment adds (KIP-455). Left out: none. */
   readonly addingReplicas?: readonly number[]
   /** Members of `replicas` that are removed when all target replicas are in sync. Left out: none. */
@@ -319,6 +318,11 @@ export function requiredInSync(
   minInSyncReplicas: number,
 ): number {
   return Math.min(minInSyncReplicas, replicas.length - addingReplicas.length)
+}
+
+/** Whether the partition has a leader that serves. A fenced broker stays the `leader` of a partition without other replicas. */
+export function hasLeader(image: MetadataImage, { leader }: Pick<PartitionImage, 'leader'>): boolean {
+  return isAlive(image, leader)
 }
 
 /** Whether the broker may lead or be in sync: it is not fenced, and not in controlled shutdown. */

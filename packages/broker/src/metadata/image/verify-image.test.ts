@@ -8,7 +8,7 @@ const partition = (fields: Partial<PartitionImage>) => clusterImage([{ replicas:
 
 test('an image is sound only if its replicas, leaders and sets agree', () => {
   verifyImage(partition({}))
-  verifyImage(partition({ isr: [], leader: -1, elr: [2], lastKnownLeader: 1 }))
+  verifyImage(partition({ isr: [], leader: -1, elr: [2], lastKnownElr: [1] }))
   const unsound: Partial<PartitionImage>[] = [
     { replicas: [1, 2, 2] },
     { isr: [1, 4] },
@@ -16,7 +16,7 @@ test('an image is sound only if its replicas, leaders and sets agree', () => {
     { elr: [2] },
     { elr: [4] },
     { addingReplicas: [4] },
-    { lastKnownLeader: 3 },
+    { lastKnownElr: [1] },
   ]
   for (const fields of unsound) assert.throws(() => verifyImage(partition(fields)), { name: 'AssertionError' })
 })

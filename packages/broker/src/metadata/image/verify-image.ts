@@ -18,17 +18,15 @@ export function verifyImage(image: MetadataImage): void {
 }
 
 function verifyPartition({ name }: TopicImage, partition: PartitionImage): void {
-  const { index, replicas, isr, leader, elr = [], lastKnownLeader } = partition
+  const { index, replicas, isr, leader, elr = [], lastKnownElr = [] } = partition
   const where = `${name}-${index}`
   assert(replicas.length > 0 && new Set(replicas).size === replicas.length, `The replicas of ${where} are distinct`)
-  const sets = [isr, elr, partition.addingReplicas ?? [], partition.removingReplicas ?? []]
+  const sets = [isr, elr, lastKnownElr, partition.addingReplicas ?? [], partition.removingReplicas ?? []]
   for (const set of sets) for (const id of set) assert(replicas.includes(id), `Broker ${id} is a replica of ${where}`)
   assert(leader === NO_LEADER || isr.includes(leader), `The leader of ${where} is in sync`)
   assert(!elr.some((id) => isr.includes(id)), `No replica of ${where} is both in sync and eligible`)
-  assert(
-    lastKnownLeader === undefined || leader === NO_LEADER,
-    `The last leader of ${where} counts while there is none`,
-  )
+  const isTrusted = (id: number): boolean => isr.includes(id) || elr.includes(id)
+  assert(!lastKnownElr.some(isTrusted), `No replica of ${where} that is in doubt is in the ISR or the ELR`)
 }
 
 /** Asserts that nothing has gone back since an earlier image. */

@@ -4,6 +4,7 @@
  * directory is back. It begins empty once its topic has `unclean.leader.election.enable`: then an operator prefers that to waiting.
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
+import { possibleLeaders } from '../../metadata/controller/partition-change.ts'
 import { NO_LEADER, type PartitionImage } from '../../metadata/image/metadata-image.ts'
 
 /** The number of partitions that a line of the log names. */
@@ -78,8 +79,9 @@ export class MissingDirectories {
   }
 
   /** Whether the records come from another replica, or an unclean election has given them up. */
-  #isCopied({ replicas, isr, elr = [], leader }: PartitionImage): boolean {
-    if ([...isr, ...elr].some((id) => id !== this.#options.brokerId)) return true
+  #isCopied(partition: PartitionImage): boolean {
+    const { replicas, leader } = partition
+    if (possibleLeaders(partition).some((id) => id !== this.#options.brokerId)) return true
     return this.#isStarted && replicas.length > 1 && leader !== NO_LEADER
   }
 }

@@ -1,0 +1,99 @@
+/** Brokers crash, and one of them has lost synced records without a trace. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics, electLeaders, updateFeatures } from '@ottla/client/admin.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { SimulatedCluster } from './cluster.ts'
+
+const PLACE = { topic: 't', partition: 0 }
+const RECORDS = 10
+const TIMEOUT_MS = 60_000
+const SETTINGS = {
+  'unclean.recovery.timeout.ms': `${TIMEOUT_MS}`,
+  // The recovery checkpoint would reveal the loss, and the journal would repair it.
+  'log.flush.offset.checkpoint.interval.ms': '3600000',
+  'replica.high.watermark.checkpoint.interval.ms': '3600000',
+  'log.journal': 'false',
+}
+
+/** All three brokers had all records and have lost power together. Broker 3 has lost the records. */
+async function crashed({ minInSync = 2, usesElr = true } = {}) {
+  const cluster = await SimulatedCluster.start({ seed: 'unclean recovery', settings: SETTINGS })
+  const { time } = cluster
+  const client = await cluster.client()
+  const noElr = { name: 'eligible.leader.replicas.version', level: 0, direction: 'safe downgrade' } as const
+  if (!usesElr) await time.until(updateFeatures(client, [noElr]))
+  const configs = { 'min.insync.replicas': `${minInSync}` }
+  await time.until(createTopics(client, [{ name: 't', assignments: [[3, 1, 2]], configs }]))
+  const producer = new Producer(client)
+  for (let i = 0; i < RECORDS; i++) await time.until(producer.send('t', { partition: 0, value: 'value' }))
+  await time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
+  for (const id of cluster.ids) cluster.crashBroker(id, { power: true })
+  cluster.loseFiles(3, ['/data/t-0/00000000000000000000.log'])
+  await time.run(15_000)
+  const state = () => cluster.image.topicsByName.get('t')!.partitions[0]!
+  const endOf = (id: number) =>
+    [...cluster.serving(id)!.partitions()].find(({ topicName }) => topicName === 't')!.logEndOffset
+  return {
+    cluster,
+    client,
+    state,
+    /** The log ends once all replicas are in sync. */
+    async ends(): Promise<number[]> {
+      await time.untilTrue(() => state().isr.length === 3)
+      return cluster.ids.map(endOf)
+    },
+    async [Symbol.asyncDispose]() {
+      await time.until(client[Symbol.asyncDispose]())
+      await cluster[Symbol.asyncDispose]()
+    },
+  }
+}
+
+for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) {
+  for (const order of [
+    [3, 1, 2],
+    [1, 3, 2],
+    [1, 2, 3],
+  ]) {
+    test(`no record is lost, and a leader is elected promptly: ${JSON.stringify(options)}, in the order ${order}`, async () => {
+      await using w = await crashed(options)
+      for (const id of order) await w.cluster.startBroker(id)
+      await w.cluster.time.run(500)
+      assert.notEqual(w.state().leader, -1)
+      assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
+    })
+  }
+}
+
+test('the damaged replica waits for the other candidates, also across a controller failover', async () => {
+  await using w = await crashed()
+  const { cluster } = w
+  await cluster.startBroker(3)
+  await cluster.time.run(TIMEOUT_MS - 5_000)
+  await cluster.stopBroker(3)
+  await cluster.startBroker(3)
+  await cluster.time.run(TIMEOUT_MS - 5_000)
+  assert.equal(w.state().leader, -1)
+  for (const id of [1, 2]) await cluster.startBroker(id)
+  assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
+})
+
+test('after the timeout the best live replica leads', async () => {
+  await using w = await crashed()
+  const { cluster } = w
+  for (const id of [1, 3]) await cluster.startBroker(id)
+  await cluster.time.run(TIMEOUT_MS)
+  assert.equal(w.state().leader, -1)
+  await cluster.time.run(10_000)
+  assert.equal(w.state().leader, 1)
+})
+
+test('an operator can end the wait with an unclean election', async () => {
+  await using w = await crashed()
+  const { cluster } = w
+  for (const id of [1, 3]) await cluster.startBroker(id)
+  await cluster.time.run(10_000)
+  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  assert.match(outcome!.replicas!, /broker 1 \(elected\) has offsets 0 to 9.*broker 3 has no records/)
+})
