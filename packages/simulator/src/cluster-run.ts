@@ -154,10 +154,11 @@ class ClusterRun {
     const { cluster, time, traffic, steady } = this.#stage
     const reassignments = new Reassignments({ ...this.#stage, client: steady })
     this.#workloads.push(reassignments)
+    const ofLoads = [...this.#cast.loads].flatMap((name) => LOADS[name].favored ?? [])
     const faults = new FaultSchedule({
       cluster,
       trial: this.#trial,
-      favored: this.#options.favored ?? [],
+      favored: ofLoads.length > 0 && this.#trial.has('faults-of-loads') ? ofLoads : (this.#options.favored ?? []),
       area: this.#options.area,
       faults: (host) => this.#faultsOf(host, reassignments),
       ...(cluster.ids.length === 1 && { pauseMsMax: ALONE_FAULT_PAUSE_MS_MAX }),

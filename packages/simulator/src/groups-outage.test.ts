@@ -112,6 +112,33 @@ test('a coordinator that is cut off from the metadata store does not deny member
   assert.equal((await asked).error, 'NOT_COORDINATOR')
 })
 
+test('a replaced coordinator does not take delayed fetches for proof that it still leads', async () => {
+  const distanceMs = (from: string, to: string) => (to === 'broker-1' && from.startsWith('broker') ? 300 : 0)
+  const pace = { distanceMs, syncMs: () => 0, turnMs: () => 0 }
+  await using cluster = await SimulatedCluster.start({ seed: 'stale', settings: SETTINGS, pace })
+  const { time } = cluster
+  const client = await cluster.client({ isSteady: true })
+  await time.until(createTopics(client, [{ name: 't', assignments: [[2]] }]))
+  await time.until(createTopics(client, [{ name: '__consumer_offsets', assignments: [[1, 2, 3]] }]))
+  const connect = (id: number) => time.until(client.connections.to(id, 'main'))
+  const commit = async (id: number, committedOffset: number): Promise<void> => {
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset }] }]
+    const sent = (await connect(id)).request(OffsetCommit, { groupId: 'g', memberId: '', topics }, { versionMax: 8 })
+    if ((await time.until(sent)).topics[0]!.partitions[0]!.errorCode === 0) return
+    await time.run(10)
+    await commit(id, committedOffset)
+  }
+  await commit(1, 1)
+  // The next fetches of the followers are in flight then.
+  await time.run(520)
+  cluster.cutFromStore(1)
+  cluster.loseLease(1)
+  await commit(2, 2)
+  const request = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }
+  const response = await time.until((await connect(1)).request(OffsetFetch, request, { versionMax: 7 }))
+  assert.equal(errorName(response.errorCode), 'NOT_COORDINATOR')
+})
+
 test('groups go on while no broker reaches the metadata store', async () => {
   await using world = await World.start()
   const { cluster } = world
@@ -121,5 +148,6 @@ test('groups go on while no broker reaches the metadata store', async () => {
     await cluster.time.run(1000)
     const answer = await world.heartbeat(world.coordinator, member)
     assert.deepEqual([answer.error, answer.memberEpoch], ['NONE', member.memberEpoch], `after ${round + 1} s`)
+    assert.deepEqual([await world.commit('g', round), await world.fetched('g')], ['NONE', round])
   }
 })

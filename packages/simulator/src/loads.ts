@@ -95,6 +95,8 @@ export interface Load {
   readonly topics?: readonly string[]
   /** Loads that it depends on, directly or not. They stand before it in the table. */
   readonly needs?: readonly LoadName[]
+  /** The kinds of faults that its checker is made for. Half of its runs favor them instead of those of the scenario. */
+  readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
   /** Its data do not survive the loss of a disk. */
   readonly needsAllDisks?: true
@@ -151,7 +153,11 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   'classic-group': group('classic'),
   'consumer-group': group('consumer'),
   'upgraded-group': group('both'),
-  'offset-register': { topics: [STRICT], start: (stage) => new OffsetRegister({ ...stage, place: STRICT_PLACES[0]! }) },
+  'offset-register': {
+    topics: [STRICT],
+    favored: ['replaced-during-stall'],
+    start: (stage) => new OffsetRegister({ ...stage, place: STRICT_PLACES[0]! }),
+  },
   'consumer-heartbeats': heartbeats('consumer'),
   'streams-heartbeats': heartbeats('streams'),
   'share-group': { needs: ['strict'], start: shareGroup },

@@ -47,8 +47,8 @@ export class MemoryNetwork {
   /** Connection attempts that wait, for example for `heal`. */
   readonly #attempts = new Set<() => void>()
   readonly #cuts = new Set<string>()
-  /** The maximum delay of `slow` for each direction. */
-  readonly #delays = new Map<string, number>()
+  /** The next delay in each direction, in ms. */
+  readonly #delays = new Map<string, () => number>()
   #portNext = EPHEMERAL_PORT_FIRST
 
   constructor(options: MemoryNetworkOptions) {
@@ -77,7 +77,13 @@ export class MemoryNetwork {
 
   /** Delays bytes from `from` to `to` by up to `delayMsMax` until `heal`. Each connection keeps their order. */
   slow(from: string, to: string, delayMsMax: number): void {
-    this.#delays.set(wayName(from, to), delayMsMax)
+    const random = delayMsMax === 0 ? null : this.#random
+    this.delay(from, to, () => random?.below(delayMsMax + 1) ?? delayMsMax)
+  }
+
+  /** Like `slow`, with the delay that `delayMs` returns when the bytes are sent. */
+  delay(from: string, to: string, delayMs: () => number): void {
+    this.#delays.set(wayName(from, to), delayMs)
   }
 
   /** Breaks the connections between two hosts for both sides. Bytes that have not arrived are lost. */
@@ -197,9 +203,7 @@ export class MemoryNetwork {
 
   /** The delay that `slow` causes. */
   #delayMs(from: string, to: string): number {
-    const delayMsMax = this.#delays.size === 0 ? 0 : (this.#delays.get(wayName(from, to)) ?? 0)
-    if (delayMsMax === 0 || this.#random === null) return delayMsMax
-    return this.#random.below(delayMsMax + 1)
+    return this.#delays.size === 0 ? 0 : (this.#delays.get(wayName(from, to))?.() ?? 0)
   }
 
   #isCut(from: string, to: string): boolean {

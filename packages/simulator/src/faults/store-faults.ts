@@ -6,6 +6,10 @@ import type { Fault, FaultHost } from './fault.ts'
 
 const SLOW_STORE_MS_MAX = 400
 const CONGESTION_MS_MAX = 800
+/** Each follower sends a fetch in this time. */
+const FETCH_PERIOD_MS = 550
+/** A broker without a session rejects its clients after two seconds. */
+const STALL_MS_MAX = 1_500
 const DOWN_MS_MAX = 6000
 /** Two clocks differ by less than twice this time. Records from more than an hour ahead would be refused, as in Kafka. */
 const CLOCK_OFF_MS_MAX = 25 * 60_000
@@ -24,6 +28,7 @@ export class StoreFaults {
       ['store-partition', (id) => this.#cut(id)],
       ['lost-lease', (id) => this.loseLease(id)],
       ['replaced-unawares', (id) => this.#replaceUnawares(id)],
+      ['replaced-during-stall', (id) => this.#replaceDuringStall(id)],
       ['store-outage', () => this.#down()],
       ['slow-store', () => this.#slow()],
       ['broker-clock', (id) => this.#jumpClock(id)],
@@ -62,6 +67,29 @@ export class StoreFaults {
       this.#cut(id)
       this.loseLease(id)
     })
+  }
+
+  /** The same, while what the other brokers have sent to it stalls in the network. It arrives when another broker leads. */
+  #replaceDuringStall(chosenId: number): void {
+    const { cluster, random, after, log, pick } = this.#host
+    // Coordinators depend most on what fetches prove.
+    const partitions = cluster.image.topicsByName.get('__consumer_offsets')?.partitions ?? []
+    const coordinators = partitions.map(({ leader }) => leader).filter((leader) => leader >= 0)
+    const id = coordinators.length > 0 ? pick(coordinators) : chosenId
+    if (cluster.serving(id) === null) return
+    const senders = cluster.ids.filter((other) => other !== id).map((other) => `broker-${other}`)
+    const stallMs = FETCH_PERIOD_MS + random.below(STALL_MS_MAX)
+    after(FETCH_PERIOD_MS, () => {
+      cluster.cutFromStore(id)
+      this.loseLease(id)
+    })
+    const endMs = after(stallMs, () => {
+      for (const sender of senders) cluster.network.heal(sender, `broker-${id}`)
+    })
+    const leftMs = (): number => Math.max(0, endMs - cluster.time.monotonicMs())
+    for (const sender of senders) cluster.network.delay(sender, `broker-${id}`, leftMs)
+    after(stallMs + FETCH_PERIOD_MS, () => cluster.healToStore(id))
+    log(`bytes from other brokers to broker ${id} stall until ${endMs}, and it is replaced meanwhile`)
   }
 
   #down(): void {

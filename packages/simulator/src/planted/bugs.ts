@@ -591,6 +591,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'delayed-fetch-confirms-leader',
+    focus: 'groups',
+    what: 'A coordinator without a session takes the arrival of a fetch for proof that it still leads: it returns stale offsets',
+    edits: [{ file: REPLICAS, from: 'sentAfterMsOf(this.#followers.get(id)) > ms', to: 'this.#hasAskedSince(id, ms)' }],
+  },
+  {
     name: 'copied-log-keeps-later-epochs',
     focus: 'operations',
     what: 'A log that was copied from another cluster has later leader epochs than its partition gets: replicas stay different',

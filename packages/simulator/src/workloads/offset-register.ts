@@ -1,13 +1,16 @@
 /**
  * A committed offset as a linearizable register. One client commits rising offsets, and another asks every broker for the offset, also those
  * that it has no reason to take for the coordinator. A response without an error must have at least the offset that was confirmed before
- * its request was sent.
+ * its request was sent. In half of the runs the writer commits only once at each new coordinator, as soon as that is elected.
  */
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { alterGroupOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { Trial } from '../search/trial.ts'
+import { SETTINGS } from '../topics.ts'
 import { pause } from './late-copy.ts'
 import type { Place, Workload } from './workload.ts'
 
@@ -19,11 +22,14 @@ export interface OffsetRegisterOptions {
   readonly steady: Client
   readonly brokers: readonly number[]
   readonly place: Place
+  readonly leaderOf: (place: Place) => number
 }
 
 const GROUP = 'register'
 const PAUSE_MS_MAX = 150
 const TIMEOUT_MS = 1_000
+/** A request that waits longer was sent too early to show a stale response. */
+const READ_TIMEOUT_MS = 300
 /** The last version for one group. */
 const VERSION_MAX = 7
 
@@ -57,14 +63,39 @@ export class OffsetRegister implements Workload {
   }
 
   async #keepCommitting(): Promise<void> {
-    const { trial, time, first, place } = this.#options
+    const { trial, time } = this.#options
     const [random, { signal }] = [trial.random('register'), this.#calm]
+    const followsFailovers = trial.has('commit-after-failover')
     for (let offset = 0; !signal.aborted; offset++) {
-      const committing = alterGroupOffsets(first, GROUP, { offsets: [{ ...place, offset }], timeoutMs: TIMEOUT_MS })
-      const [outcome] = await committing.catch(() => [])
-      if (outcome?.error === null) this.#confirmed = offset
-      await pause(time, 1 + random.below(PAUSE_MS_MAX), signal)
+      const id = followsFailovers ? this.#coordinatorId() : -1
+      const committing = id < 0 ? this.#commit(offset) : this.#commitAt(id, offset)
+      const isConfirmed = await committing.catch(() => false)
+      if (isConfirmed) this.#confirmed = offset
+      // A replaced coordinator answers only while no commit waits there.
+      do await pause(time, 1 + random.below(PAUSE_MS_MAX), signal)
+      while (isConfirmed && id >= 0 && id === this.#coordinatorId() && !signal.aborted)
     }
+  }
+
+  /** According to the metadata store; −1 if there is none. */
+  #coordinatorId(): number {
+    const partition = partitionOfKey(GROUP, Number(SETTINGS['offsets.topic.num.partitions']))
+    return this.#options.leaderOf({ topic: '__consumer_offsets', partition })
+  }
+
+  async #commit(offset: number): Promise<boolean> {
+    const { first, place } = this.#options
+    const [outcome] = await alterGroupOffsets(first, GROUP, { offsets: [{ ...place, offset }], timeoutMs: TIMEOUT_MS })
+    return outcome?.error === null
+  }
+
+  async #commitAt(id: number, committedOffset: number): Promise<boolean> {
+    const { first, place } = this.#options
+    const connection = await first.connections.to(id, 'main', { signal: this.#calm.signal })
+    const topics = [{ name: place.topic, partitions: [{ partitionIndex: place.partition, committedOffset }] }]
+    const limits = { timeoutMs: TIMEOUT_MS, versionMax: VERSION_MAX }
+    const response = await connection.request(OffsetCommit, { groupId: GROUP, memberId: '', topics }, limits)
+    return response.topics[0]?.partitions[0]?.errorCode === 0
   }
 
   async #keepFetching(id: number): Promise<void> {
@@ -81,7 +112,10 @@ export class OffsetRegister implements Workload {
     const connection = await steady.connections.to(id, 'main', { signal: this.#calm.signal })
     const confirmed = this.#confirmed
     const request = { groupId: GROUP, topics: [{ name: place.topic, partitionIndexes: [place.partition] }] }
-    const response = await connection.request(OffsetFetch, request, { timeoutMs: TIMEOUT_MS, versionMax: VERSION_MAX })
+    const response = await connection.request(OffsetFetch, request, {
+      timeoutMs: READ_TIMEOUT_MS,
+      versionMax: VERSION_MAX,
+    })
     const row = response.topics[0]?.partitions[0]
     if (response.errorCode !== 0 || row?.errorCode !== 0) return
     trial.count('offset fetched')

@@ -1,8 +1,9 @@
 /**
  * Sends the answers of one machine whose state is committed. Owns the last doubt: whether this broker still was the coordinator when
  * it decided them. Without a session in the metadata store, another broker may have taken its place, with members and
- * offsets that this one does not know. A replica that could be elected, and has fetched from this broker since, knew of no other leader.
- * So the answers wait for such fetches. If they do not come, the clients look for the coordinator again.
+ * offsets that this one does not know. A replica that received a response of this broker after the decision, and then fetched
+ * again, did not lead at the time of the decision. So the answers wait for such a fetch from each replica that could be elected.
+ * If they do not come, the clients look for the coordinator again.
  */
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { PerTurnQueue } from '@ottla/base/time/per-turn-queue.ts'

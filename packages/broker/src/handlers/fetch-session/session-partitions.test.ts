@@ -48,7 +48,7 @@ async function world() {
   }
   const fetch = (partitions: SessionPartitions, reader = CONSUMER) => {
     look(partitions, reader)
-    partitions.end(fetching)
+    partitions.end(fetching, 0)
   }
   return { partition, time, start, begin, fetching, look, fetch }
 }
@@ -103,7 +103,7 @@ test('a fetch whose session ends meanwhile is still woken, and leaves no waiters
   const [one] = partitions.due()
   one!.found(partition)
   one!.listen()
-  partitions.end(fetching)
+  partitions.end(fetching, 0)
   assert.equal(partition.fetchWaiters, 0)
 })
 
@@ -151,7 +151,7 @@ test('another reader in the same session gets everything that is new to it', asy
   ]) {
     partitions.begin(fetching, { reader, nowMs: 0 })
     assert.equal(partitions.due().length, 2)
-    partitions.end(fetching)
+    partitions.end(fetching, 0)
     fetch(partitions, reader)
     assert.equal(partitions.due().length, 0)
   }

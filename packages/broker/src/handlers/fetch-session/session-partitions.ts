@@ -66,6 +66,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   #isForgotten = false
   /** The reader had everything at this time, when the partition last stopped resting. */
   #caughtUpMs = Number.NEGATIVE_INFINITY
+  #sentAfterMs = Number.NEGATIVE_INFINITY
 
   constructor(session: SessionPartitions, asked: FetchPartition, turn: number) {
     this.#session = session
@@ -80,6 +81,10 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   /** While the partition rests, each fetch of the session confirms that the reader has everything. */
   get caughtUpMs(): number {
     return this.#isResting ? this.#session.lastFetchMs : this.#caughtUpMs
+  }
+
+  get sentAfterMs(): number {
+    return this.#isResting ? this.#session.sentAfterMs : this.#sentAfterMs
   }
 
   /**
@@ -138,6 +143,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
 
   stopResting(): void {
     this.#caughtUpMs = this.caughtUpMs
+    this.#sentAfterMs = this.sentAfterMs
     this.#isResting = false
   }
 
@@ -165,6 +171,12 @@ export class SessionPartitions {
   #isOver: boolean
   #lastTurn = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
+  /**
+   * When the fetch before the latest one ended. A follower continues a session only after it has received the previous response, so it
+   * sent the latest fetch after this time.
+   */
+  sentAfterMs = Number.NEGATIVE_INFINITY
+  #endedMs = Number.NEGATIVE_INFINITY
 
   /** Without an argument for a session, otherwise for a single request. */
   constructor(request: readonly FetchPartition[] | null = null) {
@@ -218,9 +230,12 @@ export class SessionPartitions {
       this.#reader = { follower, mayReadFollowers, rack }
     }
     this.lastFetchMs = nowMs
+    this.sentAfterMs = this.#endedMs
   }
 
-  end(fetch: Fetching): void {
+  /** Called before the response is sent. */
+  end(fetch: Fetching, nowMs: number): void {
+    this.#endedMs = nowMs
     const index = this.#fetching.indexOf(fetch)
     assert(index >= 0, 'A fetch ends once')
     this.#fetching.splice(index, 1)

@@ -95,7 +95,7 @@ export class FetchOperation implements PartitionFetch {
     try {
       await this.#readEnough()
     } finally {
-      session.partitions.end(this)
+      session.partitions.end(this, this.parts.clock.monotonicMs())
     }
     // The connection cannot go on without this reply: the client would take the next reply for this one.
     if (context.closed.aborted) throw new ConnectionCloseError('The connection is closing')

@@ -112,7 +112,8 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
   const { follower } = fetch.request
   if (follower === null || fetch.isObserved) return
   const { fetchOffset, logStartOffset } = target.asked
-  found.leaderRole?.observeFollower({ ...follower, fetchOffset, logStartOffset, claim: target })
+  const { sentAfterMs } = fetch.request.session.partitions
+  found.leaderRole?.observeFollower({ ...follower, fetchOffset, logStartOffset, sentAfterMs, claim: target })
 }
 
 /**

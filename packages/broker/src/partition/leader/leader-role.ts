@@ -182,7 +182,7 @@ export class LeaderRole {
 
   /**
    * Whether this broker led the partition at a time of the monotonic clock. Without a session it knows this only once all
-   * replicas that could lead have fetched from it after that time.
+   * replicas that could lead have confirmed it: see `LeaderTerm.wasLeaderAt`.
    */
   wasLeaderAt(ms: number): boolean {
     return this.#term.isAlone || this.#cluster.session.isLive || this.#term.wasLeaderAt(ms)

@@ -214,10 +214,10 @@ test('a follower that has everything is never late, however long nothing was wri
 test('a follower that has everything counts as caught up by fetches that do not name the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 0 }
-  const [fetchesOn, hasStopped] = [{ caughtUpMs: 0 }, { caughtUpMs: 0 }]
-  leader.observeFetch({ ...fetch, replicaId: 2, claim: fetchesOn })
-  leader.observeFetch({ ...fetch, replicaId: 3, claim: hasStopped })
-  fetchesOn.caughtUpMs = 1e9
+  const [fetchesOn, hasStopped] = [0, 0].map((ms) => ({ caughtUpMs: ms, sentAfterMs: ms }))
+  leader.observeFetch({ ...fetch, replicaId: 2, claim: fetchesOn! })
+  leader.observeFetch({ ...fetch, replicaId: 3, claim: hasStopped! })
+  fetchesOn!.caughtUpMs = 1e9
   const appended = { leaderEndOffset: 201, lagMaxMs: 1000 }
   assert.deepEqual(leader.followersWith(0), [2, 3])
   const proposal = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
@@ -284,7 +284,7 @@ test('the low watermark is the lowest log start of all replicas that are live or
 test('a leader is followed while all other in-sync replicas fetch, also if they do not name the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
-  const rests = { caughtUpMs: 0 }
+  const rests = { caughtUpMs: 0, sentAfterMs: 0 }
   leader.observeFetch({ ...fetch, replicaId: 2, claim: rests })
   assert.equal(leader.isFollowed(5_500), false, 'only one has asked')
   leader.observeFetch({ ...fetch, replicaId: 3 })
@@ -295,6 +295,18 @@ test('a leader is followed while all other in-sync replicas fetch, also if they 
   assert.equal(leader.isFollowed(9_000), true)
   const alone = term([1])
   assert.equal(alone.isFollowed(0), false)
+})
+
+test('only fetches that follow a later response confirm that the broker was the leader', () => {
+  const leader = term([1, 2, 3])
+  assert.equal(leader.wasLeaderAt(0), false, 'no follower has fetched in this epoch')
+  const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
+  const claim = { caughtUpMs: 5_000, sentAfterMs: 100 }
+  leader.observeFetch({ ...fetch, replicaId: 2, sentAfterMs: 100, claim })
+  leader.observeFetch({ ...fetch, replicaId: 3, sentAfterMs: 300 })
+  assert.deepEqual([leader.wasLeaderAt(99), leader.wasLeaderAt(100)], [true, false])
+  claim.sentAfterMs = 400
+  assert.deepEqual([leader.wasLeaderAt(299), leader.wasLeaderAt(300)], [true, false])
 })
 
 test('a follower out of sync is catching up until it has got no further for an hour', () => {

@@ -36,6 +36,8 @@ export interface FollowerFetch {
   /** Where the leader's log ended when the fetch was read. */
   readonly leaderEndOffset: number
   readonly nowMs: number
+  /** See `StandingClaim`. Missing if the fetch follows no response. */
+  readonly sentAfterMs?: number
   /** Missing if every fetch names the partition. */
   readonly claim?: StandingClaim
 }
@@ -47,6 +49,11 @@ export interface FollowerFetch {
 export interface StandingClaim {
   /** Time of the last such fetch; −Infinity if there was none. */
   readonly caughtUpMs: number
+  /**
+   * The follower sent the last such fetch after it had received the response that this broker completed at this time; −Infinity if
+   * there was none. The arrival of a fetch proves nothing, because the network may have delayed it.
+   */
+  readonly sentAfterMs: number
 }
 
 export interface ReplicaSet {
@@ -87,6 +94,8 @@ interface Follower {
   metMs: number
   claim: StandingClaim | undefined
   lastFetchMs: number
+  /** See `StandingClaim`. */
+  sentAfterMs: number
   /** The leader's log end at the follower's last fetch; Infinity before the first fetch that counts. */
   lastLeaderEndOffset: number
   /** When the follower last had more than before. */
@@ -190,6 +199,7 @@ export class LeaderTerm {
     const metMs = metMsOf(follower, fetch)
     follower.caughtUpMs = Math.max(caughtUpMsOf(follower), metMs)
     follower.metMs = Math.max(follower.metMs, metMs)
+    follower.sentAfterMs = Math.max(sentAfterMsOf(follower), fetch.sentAfterMs ?? Number.NEGATIVE_INFINITY)
     follower.claim = fetch.claim
     follower.syncedOffset = fetch.fetchOffset
     follower.logStartOffset = fetch.logStartOffset
@@ -214,11 +224,11 @@ export class LeaderTerm {
   }
 
   /**
-   * Whether no other broker can have been elected before the given time, without an unclean election: each replica that could be
-   * has fetched from this leader since.
+   * Whether no other broker can have led before the given time, without an unclean election: each replica that could be elected has
+   * received a later response, and has then fetched from this leader again. The clock only orders two events of this process.
    */
   wasLeaderAt(ms: number): boolean {
-    return this.#possibleLeaders.every((id) => this.#hasAskedSince(id, ms))
+    return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) > ms)
   }
 
   /** The replicas that the controller could elect, also by the state that it has not told yet. */
@@ -412,6 +422,11 @@ export function countedEnd({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }
   return Math.max(syncedOffset, Math.min(writtenOffset, firstUnsyncedAcksAll))
 }
 
+function sentAfterMsOf(follower: Follower | undefined): number {
+  if (follower === undefined) return Number.NEGATIVE_INFINITY
+  return Math.max(follower.sentAfterMs, follower.claim?.sentAfterMs ?? Number.NEGATIVE_INFINITY)
+}
+
 function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
@@ -437,5 +452,5 @@ function forgetCatchUp(follower: Follower | undefined): void {
 function freshFollower(nowMs: number): Follower {
   const fresh = { syncedOffset: -1, logStartOffset: -1, brokerEpoch: -1, caughtUpMs: nowMs, lastFetchMs: nowMs }
   const unseen = { metMs: Number.NEGATIVE_INFINITY, lastLeaderEndOffset: Number.POSITIVE_INFINITY }
-  return { ...fresh, ...unseen, claim: undefined, movedMs: nowMs }
+  return { ...fresh, ...unseen, sentAfterMs: Number.NEGATIVE_INFINITY, claim: undefined, movedMs: nowMs }
 }

@@ -91,5 +91,7 @@ export interface FollowerProgress {
   readonly brokerEpoch: number
   readonly fetchOffset: number
   readonly logStartOffset: number
+  /** See `StandingClaim`. */
+  readonly sentAfterMs?: number
   readonly claim?: StandingClaim
 }
