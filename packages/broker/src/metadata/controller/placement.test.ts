@@ -8,7 +8,89 @@ import { applyRevision } from '../image/image-builder.ts'
 import { type PlaceableBroker, placeableBroker, placeReplicas } from './placement.ts'
 
 const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
-const request = { firstIndex: 0, count: 3, replicationFactor: 2, start: 0 }
+const request = { count: 3, replicationFactor: 2, start: 0 }
+
+/** Ids are dealt to the racks in blocks. */
+function racksOf(...sizes: number[]): PlaceableBroker[] {
+  return sizes
+    .flatMap((size, rack) => Array.from({ length: size }, () => `r${rack}`))
+    .map((rack, id) => broker(id, rack))
+}
+
+function heldBy(brokers: readonly PlaceableBroker[], ids: readonly number[]): number[] {
+  return brokers.map(({ id }) => ids.filter((one) => one === id).length)
+}
+
+const leadersOf = (placed: readonly number[][]): number[] => placed.map(([leader]) => leader!)
+const rangeOf = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts)
+
+function assertEvenRounds(
+  brokers: readonly PlaceableBroker[],
+  asked: { replicationFactor: number; start: number },
+): void {
+  const placed = placeReplicas(brokers, { ...asked, count: 3 * brokers.length })
+  for (let first = 0; first < placed.length; first += brokers.length) {
+    const round = placed.slice(first, first + brokers.length)
+    const ranges = [leadersOf(round), round.flat()].map((ids) => rangeOf(heldBy(brokers, ids)))
+    if (ranges.some((range) => range > 0)) assert.fail(`uneven: ${JSON.stringify({ ...asked, round })}`)
+  }
+}
+
+test('in clusters of usual sizes, each round gives each broker as many leaders and replicas, for every start', () => {
+  for (const sizes of [[3], [4], [5], [6], [12], [2, 2], [3, 3], [2, 2, 2], [3, 3, 3], [4, 4, 4], [2, 2, 2, 2]]) {
+    const brokers = racksOf(...sizes)
+    // After so many starts, the places of leaders and followers repeat.
+    const starts = brokers.length * sizes[0]! * Math.max(1, sizes[0]! - 1) * Math.max(1, sizes.length - 1)
+    for (let start = 0; start < starts; start++) {
+      for (const replicationFactor of [2, 3]) assertEvenRounds(brokers, { replicationFactor, start })
+    }
+  }
+})
+
+test('for any racks of equal size, with any equal machines, each round is even', () => {
+  const upTo = (max: number) => fc.integer({ min: 1, max })
+  const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
+  fc.assert(
+    fc.property(shapes, ({ racks, machines, each, factor, start }) => {
+      const brokers = racksOf(...Array.from({ length: racks }, () => machines * each)).map((one) => ({
+        ...one,
+        machine: `m${Math.floor(one.id / each)}`,
+      }))
+      assertEvenRounds(brokers, { replicationFactor: Math.min(factor, brokers.length), start })
+    }),
+  )
+})
+
+test('the unfenced brokers get equally many replicas while one is fenced', () => {
+  const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, null, id === 3))
+  for (let start = 0; start < 20; start++) {
+    const placed = placeReplicas(brokers, { count: 5, replicationFactor: 3, start })
+    assert.deepEqual(heldBy(brokers, placed.flat()), [3, 3, 0, 3, 3, 3])
+  }
+})
+
+test('with three racks of any sizes, the brokers of a rack differ by at most one replica', () => {
+  const size = fc.integer({ min: 1, max: 4 })
+  fc.assert(
+    fc.property(fc.tuple(size, size, size), fc.integer({ min: 1, max: 40 }), fc.nat(12_000), (sizes, count, start) => {
+      const brokers = racksOf(...sizes)
+      const ids = placeReplicas(brokers, { count, replicationFactor: 3, start }).flat()
+      for (const rack of Map.groupBy(brokers, (one) => one.rack).values()) assert.ok(rangeOf(heldBy(rack, ids)) <= 1)
+    }),
+  )
+})
+
+test('a leader has each broker of the other racks as its first follower, over rounds and over starts', () => {
+  const brokers = racksOf(3, 3, 3)
+  const rounds = placeReplicas(brokers, { count: 6 * 9, replicationFactor: 3, start: 4 })
+  const topics = Array.from({ length: 6 * 9 }, (_, start) =>
+    placeReplicas(brokers, { count: 1, replicationFactor: 3, start }),
+  )
+  for (const placed of [rounds, topics.flat()]) {
+    const followers = placed.filter(([leader]) => leader === 0).map(([, follower]) => follower)
+    assert.deepEqual(followers.toSorted(), [3, 4, 5, 6, 7, 8])
+  }
+})
 
 test('leaders go round all brokers', () => {
   const placed = placeReplicas([broker(3), broker(1), broker(2)], { ...request, count: 6 })
@@ -30,10 +112,20 @@ test('a second turn shifts the followers, so that the load of a lost broker spre
   ])
 })
 
-test('growth goes on where creation stopped', () => {
-  const brokers = [broker(1), broker(2), broker(3)]
-  const whole = placeReplicas(brokers, { ...request, count: 5 })
-  assert.deepEqual(placeReplicas(brokers, { ...request, firstIndex: 3, count: 2 }), whole.slice(3))
+test('added partitions even out the leaders and replicas of the topic, whatever the starts', () => {
+  const brokers = racksOf(2, 2, 2)
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: 11 }), fc.nat(6000), fc.nat(6000), (count, first, second) => {
+      const existing = placeReplicas(brokers, { count, replicationFactor: 3, start: first })
+      const all = [
+        ...existing,
+        ...placeReplicas(brokers, { existing, count: 12 - count, replicationFactor: 3, start: second }),
+      ]
+      assert.equal(rangeOf(heldBy(brokers, leadersOf(all))), 0)
+      // After a partial round, a broker that has yet to lead may have its share of replicas already.
+      assert.ok(rangeOf(heldBy(brokers, all.flat())) <= (count === 6 ? 0 : 2))
+    }),
+  )
 })
 
 test('no rack holds two replicas while another holds none', () => {
@@ -50,13 +142,13 @@ test('racks share the replicas evenly, also where there are fewer racks than rep
   }
 })
 
-test('brokers of one rack hold equally many replicas, and each of the others leads next equally often', () => {
+test('brokers of one rack hold equally many replicas, and the first followers of a leader vary', () => {
   const brokers = ['a', 'a', 'b', 'b', 'c', 'c', 'c'].map((rack, i) => broker(i + 1, rack))
   const placed = placeReplicas(brokers, { ...request, count: 7 * 12, replicationFactor: 3 })
   const held = brokers.map(({ id }) => placed.filter((replicas) => replicas.includes(id)).length)
   assert.deepEqual(held, [42, 42, 42, 42, 28, 28, 28])
   const nextOfFirst = placed.filter(([leader]) => leader === 1).map(([, second]) => second)
-  assert.deepEqual(new Set(nextOfFirst), new Set([3, 4, 5, 6, 7]))
+  assert.ok(new Set(nextOfFirst).size >= 4, `${nextOfFirst}`)
 })
 
 test('replicas are on different machines without being told, and brokers hold equally many of them', () => {
@@ -102,7 +194,7 @@ test('for any racks of machines, replicas share a machine or a rack only where t
       const brokers = names.map((place, i) => ({ ...broker(i + 1), ...place }))
       const replicationFactor = Math.min(rf, brokers.length)
       const racks = new Set(all.map(({ rack }) => rack)).size
-      for (const replicas of placeReplicas(brokers, { firstIndex: 0, count: 12, replicationFactor, start })) {
+      for (const replicas of placeReplicas(brokers, { count: 12, replicationFactor, start })) {
         const places = replicas.map((id) => names[id - 1]!)
         assert.equal(new Set(places.map(({ machine }) => machine)).size, Math.min(replicationFactor, all.length))
         assert.equal(new Set(places.map(({ rack }) => rack)).size, Math.min(replicationFactor, racks))
@@ -135,7 +227,7 @@ test('for any brokers, replicas are distinct and leaders differ by at most one p
       fc.integer({ min: 1, max: 40 }),
       (all, start, rf, count) => {
         const replicationFactor = Math.min(rf, all.length)
-        const placed = placeReplicas(all, { firstIndex: 0, count, replicationFactor, start })
+        const placed = placeReplicas(all, { count, replicationFactor, start })
         for (const replicas of placed) assert.equal(new Set(replicas).size, replicationFactor)
         const led = all.map(({ id }) => placed.filter(([leader]) => leader === id).length)
         assert.ok(Math.max(...led) - Math.min(...led) <= 1)

@@ -5,10 +5,11 @@
  * Replicas share a machine only if there are too few machines, and a rack only if there are too few racks. Where all brokers are
  * in one rack, or none has a rack, the machines take the part of racks.
  *
- * Brokers are put in one circle in which racks alternate. Partition p leads at place start + p. Its other replicas go to
- * the racks that have the fewest so far, whose members take turns, shifted by one more at each full turn of the circle so
- * that the load of a lost broker spreads; a fenced broker (which may come back) is chosen only when no unfenced one is
- * left, and never leads.
+ * Brokers are put in one circle in which racks alternate, and partitions are placed in rounds of one for each broker. Each replica
+ * goes to the allowed broker that has the fewest of the topic so far. Ties are broken by an order that is the same for each leader,
+ * seen from its place in the circle. So with racks of equal size, a full round gives each broker the same number of leaders and replicas.
+ * That order shifts with each round, so that the load of a failed broker spreads. A fenced broker (which may come back) is chosen only
+ * when no unfenced one is left, and never leads.
  */
 import { assert } from '@ottla/base/assert.ts'
 import { isCordoned } from '../image/cordoned-brokers.ts'
@@ -23,11 +24,11 @@ export interface PlaceableBroker {
 }
 
 export interface PlacementRequest {
-  /** The index of the first partition. Added partitions continue the round of the earlier ones. */
-  readonly firstIndex: number
+  /** The replicas of the partitions that the topic has already, the preferred leader first. */
+  readonly existing?: readonly (readonly number[])[]
   readonly count: number
   readonly replicationFactor: number
-  /** Any whole number from 0: where the first leader is, and by how many full turns its followers are shifted. */
+  /** Any whole number from 0: where the first leader is, and by how many rounds its followers are shifted. */
   readonly start: number
 }
 
@@ -47,36 +48,69 @@ export function placeableBroker(image: MetadataImage, id: number): PlaceableBrok
 
 /** The replicas of each partition, the leader first. The caller has checked that there are enough brokers. */
 export function placeReplicas(brokers: readonly PlaceableBroker[], request: PlacementRequest): number[][] {
-  const circle = alternateRacks(withMachinesAsRacks(brokers))
-  const leaders = circle.filter((broker) => !broker.fenced)
-  assert(leaders.length > 0, 'Placement needs a broker that is not fenced')
-  assert(request.replicationFactor <= circle.length, 'Placement needs a broker for each replica')
+  const all = withMachinesAsRacks(brokers)
+  const circle = alternateRacks(all.filter((broker) => !broker.fenced))
+  const fenced = all.filter((broker) => broker.fenced)
+  assert(circle.length > 0, 'Placement needs a broker that is not fenced')
+  assert(request.replicationFactor <= all.length, 'Placement needs a broker for each replica')
+  const { existing = [], count, replicationFactor, start } = request
+  const held = new Tally(existing.flat())
+  const led = new Tally(existing.map(([leader]) => leader!))
+  const fromStart = turned(circle, start)
   const placed: number[][] = []
-  for (let i = 0; i < request.count; i++) {
-    const at = request.start + request.firstIndex + i
-    const leader = leaders[at % leaders.length]!
-    const shift = Math.floor(at / leaders.length)
-    placed.push([leader.id, ...followersOf(leader, circle, { count: request.replicationFactor - 1, shift })])
+  for (let first = 0; first < count; first += circle.length) {
+    const shift = Math.floor((start + first) / circle.length)
+    const round = Array.from({ length: Math.min(circle.length, count - first) }, () => {
+      const leader = held.fewest(led.fewest(fromStart))[0]!
+      return {
+        replicas: [led.add(held.add(leader))],
+        candidates: [...followerOrder(leader, circle, shift), ...fenced],
+      }
+    })
+    // All second replicas of the round come first, then all third ones. Each such pass gives each broker one, if racks are equal.
+    for (let size = 1; size < replicationFactor; size++) {
+      for (const { replicas, candidates } of round) {
+        const left = candidates.filter((broker) => !replicas.includes(broker))
+        replicas.push(held.add(held.fewest(bestSpread(left, replicas))[0]!))
+      }
+    }
+    for (const { replicas } of round) placed.push(replicas.map((broker) => broker.id))
   }
   return placed
 }
 
-/**
- * The brokers of each rack take turns, and so do the racks, for each leader and from one leader to the next. If followers were
- * taken in the order of the circle, a broker that follows many brokers of other racks would be chosen too often.
- */
-function followersOf(
-  leader: PlaceableBroker,
-  circle: readonly PlaceableBroker[],
-  { count, shift }: { count: number; shift: number },
-): number[] {
-  const beside = circle.filter((broker) => broker !== leader && broker.rack === leader.rack)
-  const elsewhere = circle.filter((broker) => broker.rack !== leader.rack)
-  const racks = [...Map.groupBy(elsewhere, (broker) => broker.rack).values()]
-  const turn = circle.indexOf(leader) + shift
-  const deepest = Math.max(1, ...racks.map((members) => members.length))
-  const inTurn = [...turned(racks, Math.floor(turn / deepest)), beside].map((members) => turned(members, turn))
-  return spreadOverRacks(columnsOf(inTurn), { beside: [leader], count })
+/** How many replicas or leaderships of a topic each broker has. */
+class Tally {
+  readonly #counts = new Map<number, number>()
+
+  constructor(ids: readonly number[]) {
+    for (const id of ids) this.#counts.set(id, this.#of(id) + 1)
+  }
+
+  add(broker: PlaceableBroker): PlaceableBroker {
+    this.#counts.set(broker.id, this.#of(broker.id) + 1)
+    return broker
+  }
+
+  /** Those with the lowest count, in their order. */
+  fewest(brokers: readonly PlaceableBroker[]): PlaceableBroker[] {
+    return lowest(brokers, ({ id }) => this.#of(id))
+  }
+
+  #of(id: number): number {
+    return this.#counts.get(id) ?? 0
+  }
+}
+
+/** The other brokers of the circle, by the distance of their rack from the leader's, and of their place in the rack from the leader's. */
+function followerOrder(leader: PlaceableBroker, circle: readonly PlaceableBroker[], shift: number): PlaceableBroker[] {
+  const racks = [...Map.groupBy(circle, (broker) => broker.rack).values()]
+  const ownRack = racks.findIndex((members) => members.includes(leader))
+  const column = racks[ownRack]!.indexOf(leader)
+  const [own, ...others] = turned(racks, ownRack).map((members) => turned(members, column))
+  const deepest = Math.max(...racks.map((members) => members.length))
+  const inTurn = [...turned(others, Math.floor(shift / deepest)), own!.slice(1)]
+  return inTurn.flatMap((members) => turned(members, shift))
 }
 
 function turned<Item>(items: readonly Item[], by: number): readonly Item[] {
@@ -90,19 +124,26 @@ export function spreadOverRacks(
   { beside, count }: { beside: readonly PlaceableBroker[]; count: number },
 ): number[] {
   const chosen: PlaceableBroker[] = []
-  const taken = (broker: PlaceableBroker): number => {
-    const all = [...beside, ...chosen]
-    const onMachine = broker.machine === undefined ? 0 : all.filter(({ machine }) => machine === broker.machine).length
-    return onMachine * (all.length + 1) + all.filter(({ rack }) => rack === broker.rack).length
-  }
   while (chosen.length < Math.min(count, candidates.length)) {
     const left = candidates.filter((broker) => !chosen.includes(broker))
-    const unfenced = left.filter((broker) => !broker.fenced)
-    const usable = unfenced.length > 0 ? unfenced : left
-    const fewest = Math.min(...usable.map(taken))
-    chosen.push(usable.find((broker) => taken(broker) === fewest)!)
+    chosen.push(bestSpread(left, [...beside, ...chosen])[0]!)
   }
   return chosen.map((broker) => broker.id)
+}
+
+/** The candidates that share the fewest machines with the replicas, and then the fewest racks. Fenced ones only if all are fenced. */
+function bestSpread(candidates: readonly PlaceableBroker[], replicas: readonly PlaceableBroker[]): PlaceableBroker[] {
+  const unfenced = candidates.filter((broker) => !broker.fenced)
+  return lowest(unfenced.length > 0 ? unfenced : candidates, ({ machine, rack }) => {
+    const onMachine = machine === undefined ? 0 : replicas.filter((other) => other.machine === machine).length
+    return onMachine * (replicas.length + 1) + replicas.filter((other) => other.rack === rack).length
+  })
+}
+
+function lowest(brokers: readonly PlaceableBroker[], costOf: (broker: PlaceableBroker) => number): PlaceableBroker[] {
+  const costs = brokers.map(costOf)
+  const least = Math.min(...costs)
+  return brokers.filter((_, i) => costs[i] === least)
 }
 
 /** Unchanged if there are several racks, or if no two brokers share a machine. */

@@ -40,7 +40,7 @@ import { checkInternalGrowth, checkInternalPolicy, withInternalPolicy } from './
 import { badAssignment, checkManualAssignment } from './manual-assignment.ts'
 import { createdPartition, replicationFactorOf } from './partition-change.ts'
 import { electionRules } from './partition-writes.ts'
-import { placeableBrokers, placeReplicas } from './placement.ts'
+import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, cut, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX } from './plan.ts'
 
 /** Kafka's limit for the partitions that one request creates. */
@@ -247,14 +247,10 @@ function automatic(image: MetadataImage, command: CreateTopic, context: Planning
   }
   const replicationFactor = rf === -1 ? defaultReplicas(image, context.config) : rf
   const count = partitionCount === -1 ? context.config.numPartitions : partitionCount
-  return place(image, { firstIndex: 0, count, replicationFactor }, context)
+  return place(image, { count, replicationFactor }, context)
 }
 
-function place(
-  image: MetadataImage,
-  request: { firstIndex: number; count: number; replicationFactor: number },
-  context: PlanningContext,
-): number[][] {
+function place(image: MetadataImage, request: Omit<PlacementRequest, 'start'>, context: PlanningContext): number[][] {
   const brokers = placeableBrokers(image)
   if (brokers.length === 0 && image.brokers.size > 0) {
     throw new ProtocolError('INVALID_REPLICATION_FACTOR', 'All log directories of all brokers are cordoned.')
@@ -380,7 +376,8 @@ function planMorePartitions(image: MetadataImage, command: CreatePartitions, con
     checkGrowth(topic, command)
     charge(context.bill, count)
     const replicationFactor = replicationFactorOf(topic.partitions[0]!)
-    const assignments = command.assignments ?? place(image, { firstIndex, count, replicationFactor }, context)
+    const existing = topic.partitions.map(({ replicas }) => replicas)
+    const assignments = command.assignments ?? place(image, { existing, count, replicationFactor }, context)
     for (const replicas of command.assignments ?? []) checkReplicas(image, replicas, { sizeLike: replicationFactor })
     const rules = electionRules(image, context.config)(topic)
     const added = assignments.map((replicas, i) => createdPartition(firstIndex + i, replicas, rules))
