@@ -45,7 +45,7 @@ const FAILOVERS = ['kill', 'power-loss', 'isolated-crash', 'isolation', 'replace
 
 export const REPLICATION: ClusterRunOptions = {
   always: ['strict'],
-  loads: ['acks-1', 'write-caching', 'busy', 'minimums'],
+  loads: ['acks-1', 'write-caching', 'busy', 'minimums', 'mixed-requests'],
   loadCounts: [0, 1, 1, 2],
   favored: [
     ...['isolated-crash', 'leaders-die-in-turn', 'brokers-die-one-by-one', 'power-loss-of-all', 'flapping-follower'],

@@ -23,6 +23,8 @@ import {
   MIXED_PLACE,
   NEWEST,
   NEWEST_PLACE,
+  OBSERVED,
+  OBSERVED_PLACE,
   PIPELINED,
   PIPELINED_PLACE,
   RACKS,
@@ -48,6 +50,7 @@ import { Heartbeats } from './workloads/heartbeats.ts'
 import { LastReplica } from './workloads/last-replica.ts'
 import { Minimums } from './workloads/minimums.ts'
 import { Mirror } from './workloads/mirror.ts'
+import { MixedRequests } from './workloads/mixed-requests.ts'
 import { NewestValues } from './workloads/newest-values.ts'
 import { OffsetRegister } from './workloads/offset-register.ts'
 import { Pipeline } from './workloads/pipeline.ts'
@@ -68,6 +71,7 @@ export type LoadName =
   | 'write-caching'
   | 'busy'
   | 'minimums'
+  | 'mixed-requests'
   | 'recreated-topic'
   | 'classic-group'
   | 'consumer-group'
@@ -148,6 +152,10 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
     needs: ['strict'],
     start: (stage) =>
       new Minimums({ ...stage, brokers: [1, 2, 3], topic: STRICT, least: stage.cast.losesDisks ? 2 : 1 }),
+  },
+  'mixed-requests': {
+    topics: [OBSERVED],
+    start: (stage) => new MixedRequests({ ...stage, client: stage.steady, place: OBSERVED_PLACE }),
   },
   'recreated-topic': { start: (stage) => new RecreatedTopic({ ...stage, writer: stage.second }) },
   'classic-group': group('classic'),

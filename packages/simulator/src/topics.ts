@@ -36,6 +36,8 @@ export const REMAINS = 'remains'
 export const BUSY = 'busy'
 /** Gets records from a client that does not wait for answers. Always diskless. */
 export const PIPELINED = 'pipelined'
+/** Is written and queried by pipelined requests of one connection. All records have acks=all. */
+export const OBSERVED = 'observed'
 
 export const STRICT_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
 export const TRANSACTED_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TRANSACTED, partition }))
@@ -51,6 +53,7 @@ export const COMPACTED_PLACE: Place = { topic: COMPACTED, partition: 0 }
 export const BOUNDED_PLACE: Place = { topic: BOUNDED, partition: 0 }
 export const BUSY_PLACE: Place = { topic: BUSY, partition: 0 }
 export const PIPELINED_PLACE: Place = { topic: PIPELINED, partition: 0 }
+export const OBSERVED_PLACE: Place = { topic: OBSERVED, partition: 0 }
 export const NEWEST_PLACE: Place = { topic: NEWEST, partition: 0 }
 export const EXPIRING_PLACE: Place = { topic: EXPIRING, partition: 0 }
 export const LARGE_PLACE: Place = { topic: LARGE, partition: 0 }
@@ -69,6 +72,7 @@ export const PLACES: readonly Place[] = [
   ...COPIED_PLACES,
   REMAINS_PLACE,
   PIPELINED_PLACE,
+  OBSERVED_PLACE,
 ]
 
 export const RACKS = ['a', 'b', 'c', 'd'] as const
@@ -220,6 +224,7 @@ function topicsOfThree(configs: { readonly [name: string]: string }) {
     { name: REMAINS, configs: { ...configs, 'retention.ms': '-1' }, assignments: [[2, 1, 3]] },
     { name: BUSY, configs: { ...configs, 'retention.ms': '-1' }, assignments: [[3, 1, 2]] },
     { name: PIPELINED, configs: { ...configs, 'retention.ms': '-1' }, assignments: [[1, 2, 3]] },
+    { name: OBSERVED, configs: { ...configs, 'retention.ms': '-1' }, assignments: [[1, 2, 3]] },
     { name: MIXED, configs: { ...configs, 'retention.ms': '-1' }, assignments: [[2, 3, 1]] },
     {
       name: COMPACTED,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
@@ -8,8 +9,16 @@ import type { Codec } from '@ottla/protocol/records/compression.ts'
 import { testBatch } from '../log/testing.ts'
 import { call } from '../testing/admin-harness.ts'
 import { PartitionsFixture } from '../testing/partitions-fixture.ts'
-import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, NOW_MS, produceOne, produceRequest, type Settings, StillWorld } from '../testing/still-world.ts'
+import { type RawClient, requestBytes } from '../testing/raw-client.ts'
+import {
+  batchOf,
+  fetchRequest,
+  NOW_MS,
+  produceOne,
+  produceRequest,
+  type Settings,
+  StillWorld,
+} from '../testing/still-world.ts'
 import { listOffsets } from './02-list-offsets.ts'
 
 const [LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, PENDING_UPLOAD] = [-1, -2, -3, -4, -5, -6]
@@ -47,6 +56,27 @@ async function list(client: RawClient, timestamp: number, options: Options = {})
   if (found.errorCode !== 0) return errorName(found.errorCode)
   return [found.offset, found.timestamp, found.leaderEpoch]
 }
+
+test('the latest offset is not older than what an earlier Fetch or Produce of the connection has returned', async () => {
+  await using opened = await open()
+  const { world, client } = opened
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: LATEST }] }]
+  const latest = async () => (await client.receive(ListOffsets, 10))!.topics[0]!.partitions[0]!.offset
+  client.send(Fetch, 12, fetchRequest({ maxWaitMs: 10_000 }))
+  client.send(ListOffsets, 10, { replicaId: -1, topics })
+  await world.time.settle()
+  await produceOne(await world.connect(), batchOf())
+  const { highWatermark } = (await client.receive(Fetch, 12))!.responses[0]!.partitions[0]!
+  assert.deepEqual([highWatermark, await latest()], [1, 1])
+  client.write(
+    Buffer.concat([
+      requestBytes(Produce, 9, produceRequest(batchOf(), { acks: -1 })),
+      requestBytes(ListOffsets, 10, { replicaId: -1, topics }),
+    ]),
+  )
+  const { baseOffset } = (await client.receive(Produce, 9))!.responses[0]!.partitionResponses[0]!
+  assert.deepEqual([baseOffset, await latest()], [1, 2])
+})
 
 test('each special timestamp is known from its version on', async () => {
   await using opened = await open()

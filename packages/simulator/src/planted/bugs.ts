@@ -16,7 +16,7 @@ export interface PlantedBug {
   /** What the broker does wrong, in a sentence. */
   readonly what: string
   readonly edits: readonly Edit[]
-  /** The scenario of its area. */
+  /** The scenario of its area, or a file with model or property tests. */
   readonly focus: string
 }
 
@@ -45,7 +45,49 @@ const CUT_WITHOUT_OWN_EPOCHS: Edit = {
   to: 'log.logEndOffset)',
 }
 
+const PLACEMENT = 'broker/src/metadata/controller/placement.ts'
+const CONNECTION = 'broker/src/network/connection.ts'
+const MAY_START = 'this.#unanswered === 0 || apiKey === this.#pipelinedKey'
+
+/** Any request starts behind unanswered requests of the API with this key. */
+function overtaken(apiKey: number): Edit[] {
+  return [
+    { file: CONNECTION, from: MAY_START, to: `${MAY_START} || this.#pipelinedKey === ${apiKey}` },
+    { file: CONNECTION, from: 'isPipelined: this.#unanswered > 0', to: 'isPipelined: false' },
+    {
+      file: CONNECTION,
+      from: 'admitsNext ? buffer.readInt16BE(start)',
+      to: `admitsNext || buffer.readInt16BE(start) === ${apiKey} ? buffer.readInt16BE(start)`,
+    },
+  ]
+}
+
 export const PLANTED_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'fetch-overtaken',
+    focus: 'replication',
+    what: 'A request starts while an earlier Fetch of its connection waits, so the later response has the older state',
+    edits: overtaken(1),
+  },
+  {
+    name: 'produce-overtaken',
+    focus: 'replication',
+    what: 'A request that reads starts while an earlier Produce of its connection waits, and misses the acknowledged record',
+    edits: overtaken(0),
+  },
+  {
+    name: 'uneven-replicas',
+    focus: 'packages/broker/src/metadata/controller/placement.test.ts',
+    what: 'Rounds are counted from the random start instead of the first partition, so brokers get unequal numbers of replicas',
+    edits: [
+      {
+        file: PLACEMENT,
+        from: 'followerOrder(leader, circle, shift), ...fenced',
+        to: 'followerOrder(leader, circle, shift + Number(circle.indexOf(leader) < start % circle.length)), ...fenced',
+      },
+      { file: PLACEMENT, from: 'held.fewest(bestSpread(left, replicas))', to: 'bestSpread(left, replicas)' },
+    ],
+  },
   {
     name: 'truncation-to-high-watermark',
     focus: 'replication',

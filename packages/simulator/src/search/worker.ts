@@ -29,9 +29,11 @@ export class Worker implements Disposable {
   /** A test file runs the seeds from that of the case on. With `isReplay`, it first runs that seed alone. */
   async run(one: Case, { isReplay = false } = {}): Promise<Result> {
     if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
-    const result = await runTestFile(one, isReplay)
+    const result = await runTestFile(one, { isReplay, plant: this.#plant })
     // An uncaught error, a crash or a hang names no seed, so its case has only the first seed of the run.
-    return isReplay && result.anomalies.length === 0 ? await runTestFile(one, false) : result
+    return isReplay && result.anomalies.length === 0
+      ? await runTestFile(one, { isReplay: false, plant: this.#plant })
+      : result
   }
 
   [Symbol.dispose](): void {
@@ -77,13 +79,18 @@ export class Worker implements Disposable {
   }
 }
 
-function runTestFile(one: Case, isReplay: boolean): Promise<Result> {
+function runTestFile(
+  one: Case,
+  { isReplay, plant }: { isReplay: boolean; plant: string | undefined },
+): Promise<Result> {
   const startMs = systemClock.monotonicMs()
   // A test runner that finds NODE_TEST_CONTEXT reports to its parent's runner instead of its output.
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
   const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
+  const planting =
+    plant === undefined ? [] : ['--import', new URL(`../planted/preload.ts?bug=${plant}`, import.meta.url).href]
   // Without process isolation, node:test ignores the error of a file that throws after it has declared a test.
-  const args = ['--test', '--test-reporter=spec', one.focus]
+  const args = [...planting, '--test', '--test-reporter=spec', one.focus]
   const options = { cwd: REPOSITORY_ROOT, env, timeout: RUN_MS_MAX, maxBuffer: TEST_OUTPUT_BYTES_MAX }
   const { promise, resolve } = deferred<Result>()
   execFile(process.execPath, args, options, (error, stdout, stderr) => {

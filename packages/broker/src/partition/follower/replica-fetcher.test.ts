@@ -343,6 +343,29 @@ test('a log outside of the leader’s begins at the leader’s start', async () 
   assert.equal(w.asked().at(-1), '7/1: 0@40')
 })
 
+test('no long poll is sent while a partition asks for the leader’s offsets, because ListOffsets would block its extensions', async () => {
+  await using w = await world()
+  w.state.listed = w.time.sleep(50)
+  const waitsMs: number[] = []
+  const responses = [
+    {
+      topicId: TOPIC_ID,
+      partitions: [{ partitionIndex: 0, highWatermark: -1, records: [], ...refusal('OFFSET_OUT_OF_RANGE') }],
+    },
+  ]
+  w.state.answers.push(
+    () =>
+      ({ errorCode: 0, sessionId: w.state.session, isExtensible: true, responses }) as ResponseInputOf<typeof Fetch>,
+    ({ maxWaitMs }) => {
+      waitsMs.push(maxWaitMs)
+      return { sessionId: w.state.session, responses: [] }
+    },
+  )
+  for (const index of [0, 1]) w.fetcher.add(new FollowedLog(index))
+  await w.time.run(60)
+  assert.deepEqual(waitsMs, [5])
+})
+
 test('a leader’s offsets are ignored if the partition has another leader or epoch by then', async () => {
   for (const change of ['removed', 'new epoch'] as const) {
     await using w = await world()
