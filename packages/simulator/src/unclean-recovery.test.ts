@@ -1,8 +1,10 @@
 /** Brokers crash, and one of them has lost synced records without a trace. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { fileName, LOG_SUFFIX } from '@ottla/broker/log/files/file-names.ts'
 import { createTopics, electLeaders, updateFeatures } from '@ottla/client/admin.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 const PLACE = { topic: 't', partition: 0 }
@@ -16,20 +18,29 @@ const SETTINGS = {
   'log.journal': 'false',
 }
 
-/** All three brokers had all records and have lost power together. Broker 3 has lost the records. */
-async function crashed({ minInSync = 2, usesElr = true } = {}) {
+/** All three brokers had all records and have lost power together. Broker 3 has lost a segment, by default its only one. */
+async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {}) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean recovery', settings: SETTINGS })
   const { time } = cluster
   const client = await cluster.client()
   const noElr = { name: 'eligible.leader.replicas.version', level: 0, direction: 'safe downgrade' } as const
   if (!usesElr) await time.until(updateFeatures(client, [noElr]))
-  const configs = { 'min.insync.replicas': `${minInSync}` }
+  const configs = { 'min.insync.replicas': `${minInSync}`, ...(lostOfSeveral >= 0 && { 'segment.ms': '1000' }) }
   await time.until(createTopics(client, [{ name: 't', assignments: [[3, 1, 2]], configs }]))
   const producer = new Producer(client)
-  for (let i = 0; i < RECORDS; i++) await time.until(producer.send('t', { partition: 0, value: 'value' }))
+  for (let i = 0; i < RECORDS; i++) {
+    await time.until(producer.send('t', { partition: 0, value: 'value' }))
+    if (lostOfSeveral >= 0) await time.run(1_500)
+  }
   await time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
+  if (lostOfSeveral >= 0) {
+    // The hole is below the recovery checkpoint.
+    await cluster.stopBroker(3)
+    await cluster.startBroker(3)
+    await time.run(1_000)
+  }
   for (const id of cluster.ids) cluster.crashBroker(id, { power: true })
-  cluster.loseFiles(3, ['/data/t-0/00000000000000000000.log'])
+  cluster.loseFiles(3, [`/data/t-0/${fileName(Math.max(lostOfSeveral, 0), LOG_SUFFIX)}`])
   await time.run(15_000)
   const state = () => cluster.image.topicsByName.get('t')!.partitions[0]!
   const endOf = (id: number) =>
@@ -97,3 +108,15 @@ test('an operator can end the wait with an unclean election', async () => {
   const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
   assert.match(outcome!.replicas!, /broker 1 \(elected\) has offsets 0 to 9.*broker 3 has no records/)
 })
+
+for (const lostOfSeveral of [0, 4]) {
+  test(`a replica that has lost the segment at offset ${lostOfSeveral} of several copies it before it leads`, async () => {
+    await using w = await crashed({ lostOfSeveral })
+    const { time, ids } = w.cluster
+    await time.until(Promise.all(ids.map((id) => w.cluster.launchBroker(id))))
+    assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
+    await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+    await time.untilTrue(() => w.state().leader === 3)
+    assert.equal((await time.until(readValues(w.client, 't'))).length, RECORDS)
+  })
+}

@@ -38,6 +38,8 @@ export interface LogOptions {
   readonly logStartOffset: number
   /** The log is compacted below this offset, so gaps there are no damage. Default: 0. */
   readonly compactedOffset?: number
+  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is copied from there on again. */
+  readonly lostSegment?: number | null
   /**
    * Set if a write or sync failed when this process had the log open before: the synced offset at that time. A file in
    * the directory usually says the same, unless it could not be written; see files/failed-sync-file.ts.

@@ -11,7 +11,9 @@ import type { Random } from '@ottla/base/random.ts'
 import { nextTurn } from '@ottla/base/time/repeat.ts'
 import { Scratch } from '@ottla/protocol/records/compression.ts'
 import type { DelayedRemovals } from '../log/files/delayed-removals.ts'
+import { fileNamesIn } from '../log/files/file-names.ts'
 import type { LogOptions } from '../log/log.ts'
+import { lostSegmentIn } from '../log/recovery/missing-segments.ts'
 import { possibleLeaders } from '../metadata/controller/partition-change.ts'
 import type { PartitionImage, TopicImage, Uuid } from '../metadata/image/metadata-image.ts'
 import { durableEndOf, type Held, keyOf, settleOpened, topicAndIndexOf } from './held-partitions.ts'
@@ -302,6 +304,11 @@ export class LogOpener implements AsyncDisposable {
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
     const known = failed?.log.changes.isPartlyTruncated ? undefined : failed?.log
+    const offsets = {
+      recoveryPoint: known?.settledOffset ?? recoveryPoints.get(topic.name, image.index) ?? 0,
+      logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
+    }
+    const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,
@@ -330,8 +337,8 @@ export class LogOpener implements AsyncDisposable {
         remembered: recalled?.summary ?? null,
         onChecked: (bytes) => this.#progress?.checked(bytes),
         cleanShutdown: directory.wasCleanlyStopped && partitionDirectories.isAsFound(partitionName),
-        recoveryPoint: known?.settledOffset ?? recoveryPoints.get(topic.name, image.index) ?? 0,
-        logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
+        ...offsets,
+        lostSegment,
         compactedOffset,
         rewriteFrom: failed?.log.settledOffset ?? null,
         journal: directory.journal,
@@ -373,6 +380,22 @@ export class LogOpener implements AsyncDisposable {
       `Records are gone: the log was durable up to offset ${durableEnd}, and ends at ${logEndOffset}`,
       'EIO',
     )
+  }
+
+  /**
+   * The segment from which a log with a hole is copied again; null if it has none, or if no other replica has the records. Replicas are
+   * compared by their ends only, so such a log must not lead or rejoin the ISR. Throws DiskError until the controller knows of the loss.
+   */
+  #lostSegmentOf(
+    replica: Replica,
+    log: { path: string; recoveryPoint: number; logStartOffset: number },
+  ): number | null {
+    const { disk, brokerId } = this.#options
+    if (!possibleLeaders(replica.image).some((id) => id !== brokerId) || !disk.exists(log.path)) return null
+    const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
+    if (lost === null || this.#mayStartEmpty(replica)) return lost
+    this.#cut.add(keyOfReplica(replica))
+    throw new DiskError(`Records are gone: the segment with base offset ${lost} is missing`, 'ENOENT')
   }
 
   /** The leader epoch in which the broker stopped, for a log that is opened for the first time since. */

@@ -406,6 +406,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'log-with-hole-rejoins',
+    focus: 'journal',
+    what: 'A replica that has lost a segment before its last one leads, or rejoins the ISR, without those records',
+    edits: [
+      {
+        file: 'broker/src/log/recovery/missing-segments.ts',
+        from: 'return lost.length === 0 ? null : Math.min(...lost)',
+        to: 'return null',
+      },
+    ],
+  },
+  {
     name: 'stopped-leader-stays',
     focus: 'operations',
     what: 'Under a new controller a fenced broker stays the leader, and an unclean election is "not needed"',

@@ -12,6 +12,7 @@ import {
   OFFSET_INDEX_SUFFIX,
   offsetInName,
   SNAPSHOT_SUFFIX,
+  segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
@@ -33,6 +34,25 @@ export function tracesIn(names: readonly string[]): number[] {
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   const offsets = names.flatMap((name) => TRACES.map((suffix) => offsetInName(name, suffix)))
   return [...new Set(offsets)].filter((offset) => offset !== null).filter((offset) => !segments.has(offset))
+}
+
+/**
+ * The base offset of the first segment that is lost although later ones exist, judged by file names alone; null if there is none. Its
+ * offset index is there, and no interrupted removal or compaction explains that. Recovery itself truncates at a gap above the recovery point.
+ */
+export function lostSegmentIn(
+  names: readonly string[],
+  { logStartOffset, recoveryPoint }: { readonly logStartOffset: number; readonly recoveryPoint: number },
+): number | null {
+  const segments = segmentOffsetsIn(names)
+  const withLogFile = new Set(
+    names.filter((name) => name.includes(LOG_SUFFIX)).map((name) => Number.parseInt(name, 10)),
+  )
+  const lost = names
+    .flatMap((name) => offsetInName(name, OFFSET_INDEX_SUFFIX) ?? [])
+    .filter((offset) => !withLogFile.has(offset) && (offset < recoveryPoint || offset < segments[0]!))
+    .filter((offset) => (segments.find((base) => base > offset) ?? -1) > logStartOffset)
+  return lost.length === 0 ? null : Math.min(...lost)
 }
 
 /** Reads a segment only if one of the `traces` lies behind it. Rejects with DiskError, CorruptLogError. */

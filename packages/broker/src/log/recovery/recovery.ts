@@ -69,6 +69,8 @@ export interface RecoveryOptions {
   readonly durableSegment: number | null
   readonly logStartOffset: number
   readonly compactedOffset?: number
+  /** See `LogOptions`. */
+  readonly lostSegment?: number | null
   readonly nowMs: number
   /** See `LogSettings`. */
   readonly isTiered: boolean
@@ -126,7 +128,9 @@ class Recovery {
   }
 
   async run(): Promise<RecoveredLog> {
-    const { logFiles, logStartOffset } = this.#options
+    const { logFiles, logStartOffset, lostSegment = null } = this.#options
+    while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
+      await this.#cutLast(lostSegment)
     while (this.#segments.length > 1 && this.#isFirstNeedless()) await this.#drop(0)
     await this.#tellMissing()
     let logEndOffset = -1
