@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk/disk.ts'
 import { seededRandom } from '@ottla/base/random.ts'
 import { batchBaseOffset, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import type { Log } from '../log.ts'
@@ -127,6 +128,28 @@ test('a crash at any operation of a compaction leaves the log as it was, or comp
     }
   }
   assert.ok(sizes.size >= 3, 'some had replaced a part of the segments')
+})
+
+test('a power failure during the recovery from a kill loses no segment', async () => {
+  for (let choice = 0; choice < 30; choice++) {
+    const fixture = compactionFixture({ settings: { indexIntervalBytes: 100 }, random: seededRandom(choice) })
+    const { disk } = fixture
+    const log = await fixture.finished(fixture.open())
+    const written = await write(log, fixture)
+    // The process ends with the `.swap` names in place, and not durable.
+    const { syncNames } = disk
+    disk.syncNames = async (path) => {
+      if (disk.list(path).some(({ name }) => name.endsWith('.log.swap'))) throw new DiskError('Killed', 'EIO')
+      await syncNames.call(disk, path)
+    }
+    await assert.rejects(compacted(log, fixture, { limits: GROUPED }))
+    disk.syncNames = syncNames
+    disk.killProcess()
+    disk.crashAtOperation(disk.operations + 1 + (choice % 15))
+    await fixture.finished(fixture.open()).catch(() => {})
+    disk.crash()
+    await check(await fixture.finished(fixture.open()), fixture, written)
+  }
 })
 
 test('files of a compaction that a failure interrupted do not disturb the next one', async () => {

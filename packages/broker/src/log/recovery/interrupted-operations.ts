@@ -50,10 +50,12 @@ export async function finishInterruptedOperations(
   if (names.every((name) => !isLeftover(name)) && orphansIn(names).length === 0) return names
   removals.remove(names.filter((name) => name.endsWith(DELETED_SUFFIX)).map((name) => `${directory}/${name}`))
   const unfinished = await unfinishedSwaps(disk, directory, names)
+  const swaps = names.filter((name) => name.endsWith(SWAP_SUFFIX))
+  for (const name of swaps) if (unfinished.has(offsetOf(name))) disk.remove(`${directory}/${name}`)
+  // A killed process may have left names that are not durable. A power failure must not undo what the next steps rely on.
+  if (swaps.length > 0) await options.syncs.syncNames(directory)
   for (const name of names) {
-    const isUnfinished = name.endsWith(SWAP_SUFFIX) && unfinished.has(offsetOf(name))
-    const isTemporary = [CLEANED_SUFFIX, '.tmp'].some((suffix) => name.endsWith(suffix))
-    if (isUnfinished || isTemporary) disk.remove(`${directory}/${name}`)
+    if (name.endsWith(CLEANED_SUFFIX) || name.endsWith('.tmp')) disk.remove(`${directory}/${name}`)
   }
   for (const name of fileNamesIn(disk, directory)) {
     const base = name.endsWith(SWAP_SUFFIX) ? offsetInName(name.slice(0, -SWAP_SUFFIX.length), LOG_SUFFIX) : null
