@@ -12,7 +12,7 @@
  */
 export interface Disk {
   /**
-   * Opens a file for reading and writing. If the file is missing, `create` creates it; otherwise the call throws DiskError with
+   * Opens a file for reading and writing. If the file is missing, `create` creates it for the owner alone; otherwise the call throws DiskError with
    * code ENOENT. With `readOnly`, writes throw.
    */
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile

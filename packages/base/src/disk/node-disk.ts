@@ -30,7 +30,7 @@ export class NodeDisk implements BlockingDisk {
     assert(!(create && readOnly), `Cannot create "${path}" for reading only`)
     const { O_CREAT, O_RDWR, O_RDONLY } = fs.constants
     const flags = readOnly ? O_RDONLY : create ? O_RDWR | O_CREAT : O_RDWR
-    return attempt('open', path, () => new NodeDiskFile(path, fs.openSync(path, flags, 0o644)))
+    return attempt('open', path, () => new NodeDiskFile(path, fs.openSync(path, flags, PRIVATE)))
   }
 
   exists(path: string): boolean {
@@ -267,7 +267,7 @@ function syncMetadataOnce(fd: number): Promise<void> {
 }
 
 function withDescriptor(path: string, flags: number, use: (fd: number) => void): void {
-  const fd = fs.openSync(path, flags, 0o644)
+  const fd = fs.openSync(path, flags, PRIVATE)
   try {
     use(fd)
   } finally {
