@@ -57,6 +57,19 @@ groups:
         annotations:
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads have replicas that are behind"
           action: Look at the brokers that are missing or slow.
+      - alert: OttlaJournalFull
+        expr: rate(ottla_journal_full_seconds_total[5m]) > 0.05
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: Producers wait for space in the journal of {{ $labels.path }} on {{ $labels.instance }}
+          action: Use a faster disk or more log directories, or move partitions to other brokers.
+      - alert: OttlaJournalErrors
+        expr: increase(ottla_journal_errors_total[5m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: The journal of {{ $labels.path }} on {{ $labels.instance }} cannot be written, so acks=all takes longer
+          action: Check the disk and the limit of open files. The broker retries by itself.
       - alert: OttlaDiskLow
         expr: ottla_disk_free_bytes / ottla_disk_total_bytes < 0.15
         for: 5m

@@ -28,8 +28,6 @@ class Machine {
       disk: this.#disk,
       openStore: async () => new MemoryStore({ content: this.#content }),
       features: this.#features,
-      // Also where the disk could sync the own file of the log as soon.
-      journalLimits: { ownSyncsMax: 0 },
     }
     return Broker.start({ storage: 'disk', dataDirectory: '/data', port: 0, settings, ports })
   }

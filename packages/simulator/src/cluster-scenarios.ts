@@ -2,7 +2,6 @@
 import { CORE_PROBES } from '@ottla/broker/probes/core-probes.ts'
 import { EVENTS } from './checkers/events.ts'
 import { type ClusterRunOptions, clusterRun } from './cluster-run.ts'
-import { KNOWN_FAULTS } from './known-faults.ts'
 import { LOADS, type LoadName } from './loads.ts'
 import type { Scenario } from './search/scenario.ts'
 
@@ -132,5 +131,5 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
 function scenario(name: string, options: ClusterRunOptions & { summary: string; faultsMs?: number }): Scenario {
   const { summary, faultsMs = FAULTS_MS } = options
   const expected = name === 'mixed' ? EXPECTED : []
-  return { name, summary, faultsMs, expected, knownFaults: KNOWN_FAULTS, run: (trial) => clusterRun(trial, options) }
+  return { name, summary, faultsMs, expected, knownFaults: [], run: (trial) => clusterRun(trial, options) }
 }

@@ -71,8 +71,8 @@ const REPLACED_HOST = 'replaced'
 const BROKERS = 3
 /** Of each broker, so that a seed does the same on every machine. */
 const MEMORY_BYTES = 2 ** 31
-/** A simulated disk is too fast for the journal to be worth it, and has too little to do to fill its files. */
-const JOURNAL_LIMITS = { ownSyncsMax: 0, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
+/** A simulated broker has too little load to reach the default limits. */
+const JOURNAL_LIMITS = { capacityBytes: 512 * 1024, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
 
 export class SimulatedCluster implements AsyncDisposable {
   readonly time = new FakeTime({ isAlone: true })

@@ -77,15 +77,6 @@ export class SyncQueue {
   }
 
   /**
-   * After how many times the duration of a sync those of so many more files in this directory would have ended. Up to 1 they begin without
-   * a wait.
-   */
-  turnsFor(files: number, directory: string): number {
-    const { running, waiting } = this.#laneOf(directory)
-    return (running + waiting.length + files) / this.#concurrency
-  }
-
-  /**
    * Resolves when a sync that started after this call has ended. It covers all writes before the call. If the sync fails, all
    * requests that share it reject with its DiskError.
    */

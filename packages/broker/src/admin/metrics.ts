@@ -19,6 +19,7 @@ import { NO_LEADER, requiredInSync } from '../metadata/image/metadata-image.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import type { ObjectRemoteStorage } from '../partition/remote/remote-storage.ts'
 import type { LogCleaner } from '../partition/upkeep/log-cleaner.ts'
+import { journalMetrics } from './journal-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
 import { disklessMetrics, remoteMetrics } from './remote-metrics.ts'
 import { telemetryMetrics } from './telemetry-metrics.ts'
@@ -193,11 +194,7 @@ function diskMetrics({ directories }: Partitions, isCordoned: MetricSources['isC
       'LogDirectoryCordoned: 1 if the log directory takes no new partitions',
       directories.map(({ path }) => [{ path }, Number(isCordoned(path))]),
     ),
-    gauge(
-      'ottla_journal_offline_partitions',
-      'Offline partitions that need the journal of the log directory',
-      directories.map(({ path, journal }) => [{ path }, journal?.stuckCount ?? 0]),
-    ),
+    journalMetrics(directories),
   ].join('')
 }
 

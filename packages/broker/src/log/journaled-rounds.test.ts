@@ -6,7 +6,7 @@ import { Journal, type JournalLimits } from './journal/journal.ts'
 import type { Log } from './log.ts'
 import { DIRECTORY, LogFixture, readBatches } from './testing.ts'
 
-function openJournal(fixture: LogFixture, limits: JournalLimits = { ownSyncsMax: 0 }): Promise<Journal> {
+function openJournal(fixture: LogFixture, limits: JournalLimits = {}): Promise<Journal> {
   const { disk, syncs, logger, time: timers } = fixture
   const random = seededRandom(1)
   return Journal.open({
@@ -18,7 +18,6 @@ function openJournal(fixture: LogFixture, limits: JournalLimits = { ownSyncsMax:
     random,
     directory: dirname(DIRECTORY),
     isOn: true,
-    isNeedless: false,
     ...limits,
   })
 }
@@ -90,63 +89,9 @@ test('a start after a crash syncs the files of a log once, when the journal rest
   assert.equal((await fixture.open({ journal: await openJournal(fixture) })).logEndOffset, 4)
 })
 
-/** Appends batches one after the other. Returns how many were durable in the journal alone. */
-async function appendInTurn(fixture: LogFixture, log: Log, { count = 100, valueBytes = 10 } = {}): Promise<number> {
-  let journaled = 0
-  for (let i = 0; i < count; i++) {
-    fixture.append(log, { valueBytes })
-    await fixture.finished(log.whenSynced())
-    if (log.settledOffset < log.syncedOffset) journaled++
-  }
-  return journaled
-}
-
-async function onDisk(syncMs: { journal: number; segment: number }): Promise<{ fixture: LogFixture; log: Log }> {
-  const fixture = new LogFixture({ syncMs: (path) => (path.includes('journal') ? syncMs.journal : syncMs.segment) })
-  const journal = await fixture.finished(openJournal(fixture, {}))
-  return { fixture, log: await fixture.finished(fixture.open({ journal })) }
-}
-
-test('a single log uses the journal for small batches where its sync is faster, and loses none in a crash', async () => {
-  const { fixture, log } = await onDisk({ journal: 1, segment: 3 })
-  await appendInTurn(fixture, log, { count: 20 })
-  assert.equal(await appendInTurn(fixture, log, { count: 5, valueBytes: 30_000 }), 0)
-  assert.equal(await appendInTurn(fixture, log), 100)
-  fixture.disk.crash()
-  const journal = await fixture.finished(openJournal(fixture, {}))
-  assert.equal((await fixture.finished(fixture.open({ journal }))).logEndOffset, 125)
-})
-
-test('a single log syncs its own file where the journal is no faster', async () => {
-  const { fixture, log } = await onDisk({ journal: 3, segment: 3 })
-  await appendInTurn(fixture, log, { count: 20 })
-  assert.equal(await appendInTurn(fixture, log), 0)
-})
-
-test('a log that uses the journal for its speed syncs its own file after each 256 KiB', async () => {
-  const { fixture, log } = await onDisk({ journal: 1, segment: 3 })
-  await appendInTurn(fixture, log, { count: 20 })
-  assert.equal(await appendInTurn(fixture, log, { valueBytes: 10_000 }), 97)
-})
-
-test('no round waits until the journal has begun a file, if the log can sync its own', async () => {
-  const fixture = new LogFixture({
-    syncMs: (path) => (path === dirname(DIRECTORY) ? 20 : path.includes('journal') ? 1 : 3),
-  })
-  const log = await fixture.finished(fixture.open({ journal: await fixture.finished(openJournal(fixture, {})) }))
-  await appendInTurn(fixture, log, { count: 1 })
-  let journaled = 0
-  for (let i = 0; i < 50; i++) {
-    const startedMs = fixture.time.monotonicMs()
-    journaled += await appendInTurn(fixture, log, { count: 1 })
-    assert.ok(fixture.time.monotonicMs() - startedMs <= 3)
-  }
-  assert.ok(journaled > 20)
-})
-
 test('a new leader keeps its log online when the journal flushes it on a full disk', async () => {
   const fixture = new LogFixture()
-  const journal = await openJournal(fixture, { ownSyncsMax: 0, fileMsMax: 0 })
+  const journal = await openJournal(fixture, { fileMsMax: 0 })
   const log = await fixture.open({ journal })
   for (const leaderEpoch of [1, 2]) {
     fixture.append(log, { leaderEpoch })

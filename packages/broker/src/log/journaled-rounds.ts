@@ -1,27 +1,32 @@
 /**
- * Owns which rounds of syncing of one log go to the journal (journal/journal.ts): those that have only a few new batches at the end of
- * the active segment. Everything else, such as the name of a new segment or an index, becomes durable in the log's own files. So the
- * first batches of a segment always do, and each range in the journal follows a batch that it can name.
+ * Owns a log's side of the journal (journal/journal.ts): its incarnation, and the entry that a round of syncing adds to a group.
+ *
+ * The rule: a round goes to the journal if it has only new batches at the end of the active segment, and at most `rangeBytesMax` of them.
+ * Everything else, such as the name of a new segment or an index, becomes durable in the log's own files. So the first batches of a segment
+ * always do, and each entry can name the batch before it.
  */
 import { basename } from 'node:path'
+import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import { batchCrc } from '@ottla/protocol/records/batch.ts'
+import { incarnationPath } from './files/incarnation-file.ts'
 import type { Journal } from './journal/journal.ts'
-import type { LastBatch } from './recovery/log-summary.ts'
+import { ignoreDiskError } from './journal/journal-files.ts'
+import { type GroupBuffer, logKeyOf } from './journal/journal-format.ts'
+import type { JournalSummary } from './recovery/log-summary.ts'
 import type { Segment } from './segment/segment.ts'
 import type { Tail } from './tail/tail.ts'
 
-interface JournaledRoundsOptions {
+interface JournaledRoundsOptions extends JournalSummary {
   readonly journal: Journal
+  readonly disk: Disk
   /** Of the log. */
   readonly directory: string
   readonly tail: Tail
-  /** Makes the log durable in its own files. */
-  readonly settle: () => Promise<void>
-  /** The active segment, as the log was opened, and its last batch, if that is known. */
-  readonly opened: { readonly segment: Segment; readonly lastBatch: LastBatch | null }
+  /** The active segment, as the log was opened. */
+  readonly segment: Segment
 }
 
-/** The last batch that a round has made durable. */
+/** The last batch of a round. */
 export interface RoundEnd {
   readonly segment: Segment
   /** Where it ends in the segment's file. */
@@ -30,32 +35,37 @@ export interface RoundEnd {
   readonly crc: number
 }
 
+interface Incarnation {
+  readonly id: string
+  /** Null until the journal has an entry with this id. */
+  key: { readonly text: string; readonly bytes: Buffer } | null
+}
+
 export class JournaledRounds {
-  readonly #journal: Journal
-  readonly #name: string
+  readonly journal: Journal
+  /** Where the log is durable. Null if that is not known. */
+  lastRound: RoundEnd | null = null
+  readonly #disk: Disk
+  readonly #directory: string
   readonly #tail: Tail
-  readonly #settle: () => Promise<void>
   /** The last batch that was appended. */
   #last: { readonly segment: Segment; bytes: number; crc: number } | null = null
-  #lastRound: RoundEnd | null = null
-  /** Where the last round ended in its segment that synced the log's own files. */
-  #settledPosition = 0
+  #incarnation: Incarnation | null
 
-  constructor(options: JournaledRoundsOptions) {
-    this.#journal = options.journal
-    this.#name = basename(options.directory)
-    this.#tail = options.tail
-    this.#settle = options.settle
-    const { segment, lastBatch } = options.opened
-    if (lastBatch === null) return
-    this.#last = { segment, ...lastBatch }
-    this.#lastRound = this.begin()
-    this.#settledPosition = segment.writtenBytes
+  constructor({ journal, disk, directory, tail, segment, lastBatch, incarnation }: JournaledRoundsOptions) {
+    this.journal = journal
+    this.#disk = disk
+    this.#directory = directory
+    this.#tail = tail
+    this.#incarnation = incarnation ? { id: incarnation, key: null } : null
+    if (lastBatch) this.#last = { segment, ...lastBatch }
+    this.lastRound = this.end()
   }
 
-  /** The last batch that was appended, if it is in this segment; null if it is not known. */
-  lastBatchOf(segment: Segment): LastBatch | null {
-    return this.#last?.segment === segment ? { bytes: this.#last.bytes, crc: this.#last.crc } : null
+  /** For the next start after a clean shutdown. */
+  summary(active: Segment): JournalSummary {
+    const lastBatch = this.#last?.segment === active ? { bytes: this.#last.bytes, crc: this.#last.crc } : null
+    return { lastBatch, incarnation: this.#incarnation?.id ?? null }
   }
 
   appended(segment: Segment, buffer: Buffer, at: { readonly from: number; readonly to: number }): void {
@@ -66,69 +76,69 @@ export class JournaledRounds {
     } else this.#last = { segment, bytes, crc }
   }
 
-  /**
-   * The batches that a round makes durable end here. The caller has written all batches, and passes the result to `ended` when they are
-   * durable.
-   */
-  begin(): RoundEnd | null {
+  /** The end of a round that begins now. All batches are written. */
+  end(): RoundEnd | null {
     if (this.#last === null) return null
     const { segment, bytes, crc } = this.#last
     return { segment, position: segment.writtenBytes, bytes, crc }
   }
 
-  ended(end: RoundEnd | null): void {
-    this.#lastRound = end
-  }
-
   /** The last batch may be gone, also for a round that begins before the next append. */
   truncated(): void {
     this.#last = null
-    this.#lastRound = null
+    this.lastRound = null
+  }
+
+  /** Applies the rule, and counts a fallback. `unsynced` is the segment that the round has to make durable, or null if there is more. */
+  takes(unsynced: Segment | null): boolean {
+    const { lastRound: last, journal } = this
+    const isAppend = last !== null && last.segment === unsynced && this.#incarnation !== null
+    if (isAppend && last.segment.writtenBytes - last.position <= journal.limits.rangeBytesMax) return true
+    journal.fallbacks[isAppend ? 'large' : 'metadata'].add()
+    return false
+  }
+
+  /** Adds the batches since the last round, which `takes` has accepted. Returns the log key. Throws DiskError. */
+  addTo(group: GroupBuffer): string {
+    const incarnation = this.#incarnation!
+    if (incarnation.key === null) {
+      const text = logKeyOf(basename(this.#directory), incarnation.id)
+      incarnation.key = { text, bytes: Buffer.from(text) }
+    }
+    const { segment, position, bytes: previousBytes, crc: previousCrc } = this.lastRound!
+    const bytes = segment.writtenBytes - position
+    const range = { segment: segment.baseOffset, position, previousBytes, previousCrc, bytes }
+    group.add(incarnation.key.bytes, range, (into, at) => {
+      if (this.#tail.copyNewest(bytes, { into, at })) return
+      // The budget has taken the memory back. The page cache has the bytes, which were just written.
+      if (segment.open().readSync(into.subarray(at, at + bytes), position) === bytes) return
+      throw new DiskError(`Cannot read "${segment.file.path}": it was truncated by another process`, 'EIO')
+    })
+    segment.isInJournal = true
+    return incarnation.key.text
   }
 
   /**
-   * Gives the batches from the last round up to `end` to the journal. `syncedOffset` is where the last round has ended. As
-   * `Journal.append`; null also if the log's own files have to become durable.
+   * Called when a round of the log's own files begins. Returns whether it has created an incarnation file, whose name the round must make
+   * durable. If the disk refuses the file, the next such round retries.
    */
-  append(end: RoundEnd | null, syncedOffset: number): Promise<boolean> | null {
-    const last = this.#lastRound
-    if (last === null || end === null || last.segment !== end.segment) return null
-    const { segment, position, bytes: previousBytes, crc: previousCrc } = last
-    const bytes = end.position - position
-    if (bytes === 0 || syncedOffset < this.#tail.startOffset) return null
-    if (!this.#journal.isWorth(bytes, position - this.#settledPosition)) return null
-    const request = { offset: syncedOffset, maxOffset: Number.POSITIVE_INFINITY, maxBytes: bytes, minOneBatch: false }
-    const lease = this.#tail.read(request)
-    if (lease === null) return null
+  beginIncarnation(): boolean {
+    if (this.#incarnation !== null) return false
+    const id = this.journal.newIncarnation()
     try {
-      // Readers may hold so much of the memory that a part is left out.
-      if (lease.bytes !== bytes) return null
-      const range = { name: this.#name, segment: segment.baseOffset, position, previousBytes, previousCrc, bytes }
-      return this.#journal.append(range, lease.parts, this.#settle)
-    } finally {
-      lease.release()
+      this.#disk.open(incarnationPath(this.#directory, id), { create: true }).close()
+      this.#incarnation = { id, key: null }
+    } catch (error) {
+      ignoreDiskError(error)
     }
+    return this.#incarnation !== null
   }
 
-  /** As `SyncChoice.time`, for a round that syncs nothing but the segment of `end`. */
-  timeOwnSync(end: RoundEnd): (() => void) | null {
-    if (this.#lastRound?.segment !== end.segment || end.position === this.#settledPosition) return null
-    return this.#journal.choice.time('own file', end.position - this.#settledPosition)
-  }
-
-  /** As `SyncChoice.noteDue`. */
-  noteDue(isDue: boolean): void {
-    this.#journal.choice.noteDue(isDue)
-  }
-
-  /** The log's own files have everything up to `end`, where a round has ended. Null also for a log that is removed. */
-  settled(end: RoundEnd | null): void {
-    this.#settledPosition = end?.position ?? 0
-    this.#journal.settled(this.#name)
-  }
-
-  /** As `Journal.forget`. */
-  forget(below?: number): Promise<void> {
-    return this.#journal.forget(this.#name, below)
+  /** No further entry has the id. Returns the path of its file; null if no entry has it, and it stays in use. */
+  endIncarnation(): string | null {
+    if (this.#incarnation?.key == null) return null
+    const path = incarnationPath(this.#directory, this.#incarnation.id)
+    this.#incarnation = null
+    return path
   }
 }

@@ -10,7 +10,6 @@
  */
 import { assert } from '@ottla/base/assert.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { CleanedSegment } from './compaction/compaction-job.ts'
 import { removeCleanedFiles } from './compaction/segment-swap.ts'
 import type { CompactionSources } from './log-segments.ts'
@@ -142,11 +141,12 @@ export class LogChanges {
    * the log cannot be used any more. Rejects with LogOfflineError.
    */
   replaceCompacted(cleaned: CleanedSegment, sources: CompactionSources): Promise<boolean> {
-    const { state, segments, producers, tail } = this.#parts
+    const { state, writer, segments, producers, tail } = this.#parts
     return this.#changeSegments(async () => {
       const isOpen = (): boolean => state.isUsable && state.stage !== 'closing'
       if (!isOpen()) return false
-      if (!(await this.#leaveJournal(sources)) || !isOpen()) return false
+      await writer.leaveJournal()
+      if (!isOpen()) return false
       state.isTouched = true
       try {
         const onReplaced = (endOffset: number) => {
@@ -159,17 +159,6 @@ export class LogChanges {
         return this.#changeFailed('replace', error)
       }
     })
-  }
-
-  /** Otherwise a crash could write removed batches into the cleaned segment. False if the journal cannot forget them now. */
-  async #leaveJournal({ endOffset }: CompactionSources): Promise<boolean> {
-    try {
-      await this.#parts.writer.leaveJournal(endOffset)
-      return true
-    } catch (error) {
-      if (error instanceof DiskError) return false
-      throw error
-    }
   }
 
   /** Removes the files of a compaction that did not finish. Throws DiskError. */

@@ -50,6 +50,6 @@ export function summarizeLog(
     leaderEpochs: { entries: leaderEpochs.entries, isDirty: leaderEpochs.isDirty },
     segments: segments.summaries,
     activeIndexes: segments.active.activeIndexes.end,
-    lastBatch: writer.journaling?.lastBatchOf(segments.active) ?? null,
+    ...writer.journaling?.summary(segments.active),
   }
 }

@@ -2,9 +2,10 @@
  * Owns the three ways to open a log: from the summary of its orderly close, without reading a file; as a new log in a
  * new directory; and from its files, by recovery.
  */
-import { basename, dirname } from 'node:path'
+import { dirname } from 'node:path'
 import { failedSyncOffset } from './files/failed-sync-file.ts'
-import { fileNamesIn, segmentOffsetsIn } from './files/file-names.ts'
+import { fileNamesIn } from './files/file-names.ts'
+import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import type { LogOptions } from './log-options.ts'
@@ -12,7 +13,7 @@ import { ProducerSnapshots } from './producers/producer-snapshots.ts'
 import { ProducerStates } from './producers/producer-state.ts'
 import { rewriteFrom } from './recovery/failed-syncs.ts'
 import { finishInterruptedOperations } from './recovery/interrupted-operations.ts'
-import type { LastBatch, LogSummary } from './recovery/log-summary.ts'
+import type { LogSummary } from './recovery/log-summary.ts'
 import { tracesIn } from './recovery/missing-segments.ts'
 import { recoverLog } from './recovery/recovery.ts'
 import { LogFiles } from './segment/log-files.ts'
@@ -35,15 +36,16 @@ export interface OpenedLog {
   readonly named: Promise<void> | null
   /** Whether `partition.metadata` is known to be durable. */
   readonly isOwnerDurable: boolean
-  /** In the active segment. Null if it is not known. */
-  readonly lastBatch: LastBatch | null
 }
 
 /** All records of the log are durable when the promise resolves. Rejects with DiskError, CorruptLogError. */
 export async function openLog(options: LogOptions): Promise<OpenedLog> {
   const logFiles = new LogFiles(options)
   if (options.remembered) return resume(options, logFiles, options.remembered)
-  return options.disk.exists(options.directory) ? recover(options, logFiles) : begin(options, logFiles)
+  const durableSegment = (await options.journal?.restore(options.directory)) ?? null
+  return options.disk.exists(options.directory)
+    ? recover({ ...options, durableSegment }, logFiles)
+    : begin(options, logFiles)
 }
 
 /** The log is as it was closed. No file is opened. */
@@ -62,7 +64,6 @@ function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): O
     isRecovered: false,
     named: null,
     isOwnerDurable: true,
-    lastBatch: summary.lastBatch ?? null,
     producers: null,
     areProducersStored: summary.hasProducers,
     leaderEpochs: LeaderEpochs.of(syncs, directory, summary.leaderEpochs),
@@ -76,7 +77,6 @@ function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): O
  */
 async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog> {
   const { disk, directory, logStartOffset, clock, syncs } = options
-  await forgetOlder(options)
   disk.makeDirectory(directory)
   const segment = Segment.create(logFiles, { baseOffset: logStartOffset, nowMs: clock.wallMs() })
   segment.unload()
@@ -92,7 +92,6 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
     isRecovered: false,
     named,
     isOwnerDurable: false,
-    lastBatch: null,
     producers: null,
     areProducersStored: false,
     leaderEpochs: LeaderEpochs.of(syncs, directory, { entries: [], isDirty: false }),
@@ -100,11 +99,12 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
   }
 }
 
-async function recover(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog> {
-  const { disk, directory, clock, settings, journal } = options
-  const durableSegment = (await journal?.restore(basename(directory))) ?? null
+async function recover(
+  options: LogOptions & { durableSegment: number | null },
+  logFiles: LogFiles,
+): Promise<OpenedLog> {
+  const { disk, directory, clock, settings } = options
   const namesLeft = fileNamesIn(disk, directory)
-  if (segmentOffsetsIn(namesLeft).length === 0) await forgetOlder(options)
   const traces = tracesIn(namesLeft)
   const names = await finishInterruptedOperations(options, namesLeft)
   if (!options.cleanShutdown) await syncParent(options)
@@ -120,7 +120,6 @@ async function recover(options: LogOptions, logFiles: LogFiles): Promise<OpenedL
       logFiles,
       nowMs,
       wasInterrupted: names !== namesLeft,
-      durableSegment,
       indexIntervalBytes: settings.indexIntervalBytes,
       isTiered: settings.isTiered,
     },
@@ -128,20 +127,14 @@ async function recover(options: LogOptions, logFiles: LogFiles): Promise<OpenedL
   )
   const unsure = Math.min(failedSyncOffset(names) ?? Infinity, options.rewriteFrom ?? Infinity)
   if (unsure !== Infinity) await rewriteFrom(recovered.segments, { ...options, names, offset: unsure })
-  journal?.settled(basename(directory))
+  // Recovery may have truncated the log. The first round of syncing makes this removal durable.
+  for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
   producers.removeExpired(nowMs)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
   // `partition.metadata` is made durable before the first record is.
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)
-  // The first round of syncing also makes names durable, so it cannot go to the journal.
-  const rest = { isRecovered: true, named: null, isOwnerDurable, lastBatch: null }
+  const rest = { isRecovered: true, named: null, isOwnerDurable }
   return { logFiles, ...recovered, ...known, leaderEpochs, snapshots, ...rest }
-}
-
-/** The journal may have batches of a deleted log of the same name. */
-async function forgetOlder({ journal, directory }: LogOptions): Promise<void> {
-  journal?.settled(basename(directory))
-  await journal?.forget(basename(directory))
 }
 
 function syncParent({ syncs, directory }: LogOptions): Promise<void> {

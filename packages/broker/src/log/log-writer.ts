@@ -5,8 +5,8 @@
  * Order of durability: a round of syncing makes the names in the directory, the leader epochs, sealed segments with
  * their indexes and the active segment durable (unsynced-files.ts). Only then `syncedOffset` moves. At most one round
  * runs at a time. Callers that want a sync meanwhile share the next round. A round with only a few new batches makes
- * them durable in the journal of the log directory (journaled-rounds.ts). Until a later round has synced the log's own
- * files, these are behind: `settledOffset` tells how far they are durable.
+ * them durable in the journal of the log directory instead (journaled-rounds.ts). `settledOffset` says how far the log's
+ * own files are durable. The journal's checkpoint moves it by `flush`, beside the rounds.
  *
  * After a failed write or sync the content of the file is unknown, because the kernel may have dropped the pages. So
  * the writer does not try again. All promises reject, and the log is offline until recovery opens it again.
@@ -18,6 +18,8 @@ import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { noteFailedSync } from './files/failed-sync-file.ts'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
+import type { JournaledLog } from './journal/journal.ts'
+import type { GroupBuffer } from './journal/journal-format.ts'
 import type { JournaledRounds, RoundEnd } from './journaled-rounds.ts'
 import { isDiskFull, LogOfflineError } from './log-errors.ts'
 import type { LogState } from './log-state.ts'
@@ -65,11 +67,13 @@ interface Round {
   /** How far the round makes the log durable. */
   offset: number
   end: RoundEnd | null
+  /** It syncs the log's own files. */
+  isOwn: boolean
 }
 
 const DONE = Promise.resolve()
 
-export class LogWriter {
+export class LogWriter implements JournaledLog {
   readonly #options: LogWriterOptions
   readonly #state: LogState
   #settings: LogSettings
@@ -90,6 +94,10 @@ export class LogWriter {
   /** Resolves at the end of the running round; null if no caller of `idle` waits. */
   #roundOver: Deferred<void> | null = null
   #flushTimer: Timer | null = null
+  /** The fsync of `flush` that is in progress. */
+  #flushing: Promise<void> | null = null
+  /** The owner removes the log's directory, so no batch has to become durable. */
+  isAbandoned = false
   /** Marks in the files how far they are written. */
   marking: Marking | null = null
   /** Null if there is no journal. */
@@ -118,6 +126,13 @@ export class LogWriter {
   /** As `Log.settledOffset`. */
   get settledOffset(): number {
     return this.#settledOffset
+  }
+
+  get isFlushed(): boolean {
+    return this.#settledOffset === this.#syncedOffset || this.isAbandoned
+  }
+  get isOffline(): boolean {
+    return this.#state.failure !== null
   }
 
   configure(settings: LogSettings): void {
@@ -171,7 +186,7 @@ export class LogWriter {
   get #isSynced(): boolean {
     if (this.#syncedOffset < this.#state.logEndOffset || this.#round !== null) return false
     // The journal has the batches that the segments have not synced.
-    return this.#unsynced.isEmpty || (this.#settledOffset < this.#syncedOffset && this.#unsynced.areOnlySegments)
+    return this.#unsynced.isEmpty || this.#unsynced.areOnlySegments
   }
 
   /** As `whenSynced`, but all is durable in the log's own files. */
@@ -184,14 +199,8 @@ export class LogWriter {
   }
 
   #askForRound(): void {
-    this.#setRoundDue(true)
+    this.#isRoundDue = true
     this.#askForTurn()
-  }
-
-  #setRoundDue(isDue: boolean): void {
-    if (this.#isRoundDue === isDue) return
-    this.#isRoundDue = isDue
-    this.journaling?.noteDue(isDue)
   }
 
   #whenNextRoundEnds(): Promise<void> {
@@ -200,13 +209,22 @@ export class LogWriter {
   }
 
   /**
-   * Called before the log is cut, or segments below an offset are replaced: no crash brings back from the journal what they had.
-   * Rejects with LogOfflineError, DiskError.
+   * Called before the log is truncated or compacted: no journal replay brings back the batches that it has now. Rejects with
+   * LogOfflineError.
    */
-  async leaveJournal(below?: number): Promise<void> {
+  async leaveJournal(): Promise<void> {
     if (this.journaling === null) return
+    const incarnationFile = this.journaling.endIncarnation()
     await this.whenSettled()
-    await this.journaling.forget(below)
+    if (incarnationFile === null) return
+    try {
+      this.#state.throwIfFailed()
+      this.#options.disk.remove(incarnationFile)
+    } catch (error) {
+      this.fail('change', error)
+    }
+    this.namesChanged()
+    await this.whenSynced()
   }
 
   /** The next round also syncs `file`, and then calls `synced`, also after a failure. */
@@ -259,7 +277,7 @@ export class LogWriter {
     this.#nextRound?.reject(failure)
     this.#written = null
     this.#nextRound = null
-    this.#setRoundDue(false)
+    this.#isRoundDue = false
     this.#state.observer?.failed(failure)
   }
 
@@ -274,12 +292,35 @@ export class LogWriter {
 
   /** Resolves when no round of syncing runs any more, also after a failure. */
   async idle(): Promise<void> {
-    while (this.#round !== null) {
-      this.#roundOver ??= deferred()
-      await this.#roundOver.promise
+    while (this.#round !== null || this.#flushing !== null) await (this.#flushing ?? this.#whenRoundOver())
+    this.#cancelFlushTimer()
+  }
+
+  #whenRoundOver(): Promise<void> {
+    this.#roundOver ??= deferred()
+    return this.#roundOver.promise
+  }
+
+  /**
+   * Fsyncs the segment with the batches that only the journal has durably. Rounds of the journal continue meanwhile. Other fsyncs of the
+   * log do not, because the kernel reports a lost write to only one of them.
+   */
+  async flush(): Promise<void> {
+    while (this.#round?.isOwn) await this.#whenRoundOver()
+    if (this.isFlushed || this.isOffline) return
+    this.#flushing ??= this.#flush(this.#syncedOffset).then(() => {
+      this.#flushing = null
+    })
+    await this.#flushing
+  }
+
+  async #flush(offset: number): Promise<void> {
+    try {
+      await this.#unsynced.syncSegment(this.journaling!.lastRound!.segment, this.#settledOffset)
+      if (!this.isOffline) this.#settledOffset = offset
+    } catch (error) {
+      this.fail('sync', error)
     }
-    this.#flushTimer?.cancel()
-    this.#flushTimer = null
   }
 
   /** Ends writes and syncs, and rejects the promises that wait. Resolves when the writer uses no file any more. */
@@ -287,7 +328,7 @@ export class LogWriter {
     this.#state.failure ??= new LogOfflineError(`Cannot use "${this.#options.directory}": the log is closed`)
     this.#written?.reject(this.#state.failure)
     this.#nextRound?.reject(this.#state.failure)
-    this.#setRoundDue(false)
+    this.#isRoundDue = false
     this.#pending = []
     this.#pendingBytes = 0
     await this.idle()
@@ -345,18 +386,52 @@ export class LogWriter {
   }
 
   #startRound(): void {
-    if (this.#round !== null || !this.#isRoundDue || this.#state.failure !== null) return
-    // A round may begin within a turn, when the last one has ended: what was appended since is written first.
+    if (!this.#mayBeginRound()) return
+    if (!this.#fitsJournal()) void this.#syncFiles(this.#beginRound())
+    else if (this.#isSynced) this.#endRound(this.#beginRound())
+    else this.journaling!.journal.enqueue(this)
+  }
+
+  joinGroup(group: GroupBuffer | null): string | null {
+    if (!this.#mayBeginRound()) return null
+    const round = this.#beginRound()
+    try {
+      // The log may have changed while it waited for the group, and a recovery mark may have added files.
+      if (group === null) this.journaling!.journal.fallbacks.error.add()
+      else if (this.#fitsJournal()) return this.journaling!.addTo(group)
+    } catch (error) {
+      this.fail('read', error)
+    }
+    void this.#syncFiles(round)
+    return null
+  }
+
+  groupEnded(isDurable: boolean): void {
+    const round = this.#round!
+    if (isDurable) return this.#endRound(round)
+    this.journaling!.journal.fallbacks.error.add()
+    void this.#syncFiles(round)
+  }
+
+  /** A round may begin within a turn: what was appended since the last write is written first. */
+  #mayBeginRound(): boolean {
+    if (this.#round !== null || !this.#isRoundDue) return false
     this.writeNow()
-    const mark = this.#beginMark()
-    if (this.#state.failure !== null) return
-    const end = this.journaling?.begin() ?? null
-    const round = { waiting: this.#nextRound, mark, offset: this.#writtenOffset, end }
-    this.#setRoundDue(false)
+    return !this.isOffline
+  }
+
+  #fitsJournal(): boolean {
+    if (this.journaling === null || this.#isSettlingDue || this.#settings.writeCaching) return false
+    return this.journaling.takes(this.#unsynced.onlySegment)
+  }
+
+  #beginRound(): Round {
+    const waiting = this.#nextRound
     this.#nextRound = null
-    this.#round = round
-    const journaled = this.#appendToJournal(end)
-    void (journaled === null ? this.#syncFiles(round) : journaled.then(this.#journalAnswered))
+    this.#isRoundDue = false
+    const end = this.journaling?.end() ?? null
+    this.#round = { waiting, mark: this.#beginMark(), offset: this.#writtenOffset, end, isOwn: false }
+    return this.#round
   }
 
   #beginMark(): (() => void) | null {
@@ -369,40 +444,25 @@ export class LogWriter {
     }
   }
 
-  readonly #journalAnswered = (isDurable: boolean): void => {
-    const round = this.#round!
-    if (isDurable) return this.#endRound(round)
-    // The log's own files are synced with all that was appended meanwhile.
-    this.writeNow()
-    round.offset = this.#writtenOffset
-    round.end = this.journaling?.begin() ?? null
-    void this.#syncFiles(round)
-  }
-
-  /** Null if this round is not for the journal; false if the journal leaves it to the log's own files. */
-  #appendToJournal(end: RoundEnd | null): Promise<boolean> | null {
-    const isSettlingDue = this.#isSettlingDue
-    this.#isSettlingDue = false
-    if (this.journaling === null || end === null || isSettlingDue || this.#settings.writeCaching) return null
-    return this.#unsynced.isOnly(end.segment) ? this.journaling.append(end, this.#syncedOffset) : null
-  }
-
   async #syncFiles(round: Round): Promise<void> {
-    const { end } = round
-    const timed = end !== null && this.#unsynced.isOnly(end.segment) ? this.journaling?.timeOwnSync(end) : null
+    round.isOwn = true
+    if (this.#flushing !== null) await this.#flushing
+    // The round may have waited for a group or a flush. It covers all that was appended meanwhile.
+    this.writeNow()
+    if (this.isOffline) return this.#endRound(round)
+    round.offset = this.#writtenOffset
+    round.end = this.journaling?.end() ?? null
+    if (!this.#isRoundDue) this.#isSettlingDue = false
+    if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.namesChanged()
     const files = this.#unsynced.take()
     try {
       await this.#unsynced.sync(files, this.#settledOffset)
-      timed?.()
       if (this.#state.failure === null) round.mark?.()
     } catch (error) {
       this.fail('sync', error)
     }
     for (const { synced } of files) synced()
-    if (this.#state.failure === null) {
-      this.#settledOffset = round.offset
-      this.journaling?.settled(end)
-    }
+    if (this.#state.failure === null) this.#settledOffset = round.offset
     this.#endRound(round)
   }
 
@@ -414,7 +474,7 @@ export class LogWriter {
       waiting?.reject(this.#state.failure)
       return
     }
-    this.journaling?.ended(end)
+    if (this.journaling !== null) this.journaling.lastRound = end
     assert(offset >= this.#syncedOffset, 'The synced offset never goes back')
     this.#syncedOffset = offset
     if (offset === this.#writtenOffset) this.#cancelFlushTimer()

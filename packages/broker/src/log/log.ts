@@ -92,10 +92,10 @@ export class Log {
     const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs })
     const segments = new LogSegments({ logFiles, removals, settings, writer }, parts.segments)
     const tail = new Tail(options.tail)
-    if (options.journal) {
-      const settle = (): Promise<void> => writer.whenSettled()
-      const opened = { segment: segments.active, lastBatch: parts.lastBatch }
-      writer.journaling = new JournaledRounds({ journal: options.journal, directory, tail, settle, opened })
+    if (options.journal?.isOn) {
+      const { journal, remembered } = options
+      const segment = segments.active
+      writer.journaling = new JournaledRounds({ ...remembered, journal, disk, directory, tail, segment })
     }
     this.#logFiles = logFiles
     this.#state = state
@@ -483,9 +483,9 @@ export class Log {
 
   /** Closes a log whose owner removes its directory. Writes nothing more. */
   async abandon(): Promise<void> {
+    this.#writer.isAbandoned = true
     await this.#close()
     this.#segments.abandon()
-    this.#writer.journaling?.settled(null)
   }
 
   /**

@@ -55,9 +55,9 @@ export class UnsyncedFiles {
     return newest !== undefined && leaderEpochs.isSavedBelow(newest.baseOffset)
   }
 
-  /** As `areOnlySegments`, and of these only this one. */
-  isOnly(segment: Segment): boolean {
-    return this.areOnlySegments && this.#segments.length === 1 && this.#segments[0] === segment
+  /** The segment that needs a sync; null if there is none, or if anything else needs one. */
+  get onlySegment(): Segment | null {
+    return this.#segments.length === 1 && this.areOnlySegments ? this.#segments[0]! : null
   }
 
   add(file: UnsyncedFile): void {
@@ -112,12 +112,13 @@ export class UnsyncedFiles {
     const segments = this.#segments
     this.#segments = []
     for (const segment of segments) segment.unsynced = false
-    for (const segment of segments) {
-      if (segment.isRetired) continue
-      const file = segment.open()
-      segment.pin()
-      files.push({ file, synced: () => segment.unpin() })
-    }
+    for (const segment of segments) if (!segment.isRetired) files.push(pinned(segment))
+  }
+
+  /** Makes one segment durable outside a round. The next round syncs it again. `offset` is as for `sync`. */
+  async syncSegment(segment: Segment, offset: number): Promise<void> {
+    const { file, synced } = pinned(segment)
+    await syncOrNote(file, { ...this.#options, offset }).finally(synced)
   }
 
   #openOwner(files: UnsyncedFile[]): void {
@@ -140,7 +141,7 @@ export class UnsyncedFiles {
 
   /**
    * As `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
-   * later round. Otherwise a new leader would lose an intact log to a round that the journal or retention has started.
+   * later round. Otherwise a new leader would lose an intact log to a round that retention has started.
    */
   async #saveEpochs(): Promise<boolean> {
     const isRequired = this.#areEpochsRequired
@@ -157,6 +158,14 @@ export class UnsyncedFiles {
   async #syncFiles(files: readonly UnsyncedFile[], offset: number): Promise<void> {
     await allEnded(files.map(({ file }) => syncOrNote(file, { ...this.#options, offset })))
   }
+}
+
+/** Keeps the segment open for a sync that begins now. */
+function pinned(segment: Segment): UnsyncedFile {
+  const file = segment.open()
+  segment.pin()
+  segment.isInJournal = false
+  return { file, synced: () => segment.unpin() }
 }
 
 /** Rejects only after all syncs have ended, so that no file is closed while its sync runs. */

@@ -2,6 +2,7 @@
  * What the register of partitions (partitions.ts) holds for each partition, its key, and what is written to the checkpoints.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
+import { RECORDS_LOST_NAME } from '../log/files/file-names.ts'
 import { beginPartitionMetadata, readPartitionMetadata } from '../log/files/partition-metadata.ts'
 import type { Partition } from './partition.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
@@ -53,6 +54,12 @@ export async function settleOpened(disk: Disk, held: Held): Promise<void> {
   if (isUnknown) beginPartitionMetadata(disk, log.directory, topicId)
   if (isUnknown || !held.directory.checkpoints.recoveryPoints.get(topicName, index)) await log.settleOwner()
   if (durableEndOf(held) > log.logEndOffset) await lowerCheckpoints(held, log.logEndOffset)
+  if (hasJournalGap(disk, held)) disk.remove(`${log.directory}/${RECORDS_LOST_NAME}`)
+}
+
+/** Whether a journal replay has found that the log lacks durable records. Throws DiskError. */
+export function hasJournalGap(disk: Disk, { partition }: Held): boolean {
+  return disk.exists(`${partition.log.directory}/${RECORDS_LOST_NAME}`)
 }
 
 /**

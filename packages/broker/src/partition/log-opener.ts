@@ -16,7 +16,7 @@ import type { LogOptions } from '../log/log.ts'
 import { lostSegmentIn } from '../log/recovery/missing-segments.ts'
 import { possibleLeaders } from '../metadata/controller/partition-change.ts'
 import type { PartitionImage, TopicImage, Uuid } from '../metadata/image/metadata-image.ts'
-import { durableEndOf, type Held, keyOf, settleOpened, topicAndIndexOf } from './held-partitions.ts'
+import { durableEndOf, type Held, hasJournalGap, keyOf, settleOpened, topicAndIndexOf } from './held-partitions.ts'
 import { Partition, type PartitionCluster } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
 import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
@@ -372,14 +372,13 @@ export class LogOpener implements AsyncDisposable {
     const durableEnd = durableEndOf(held)
     const key = keyOfReplica(replica)
     this.#cut.delete(key)
-    if (durableEnd <= logEndOffset || this.#mayStartEmpty(replica)) return
+    const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
+    if (isWhole || this.#mayStartEmpty(replica)) return
     const hasOthers = possibleLeaders(replica.image).some((id) => id !== this.#options.brokerId)
     if (!hasOthers && logEndOffset > logStartOffset) return
     this.#cut.add(key)
-    throw new DiskError(
-      `Records are gone: the log was durable up to offset ${durableEnd}, and ends at ${logEndOffset}`,
-      'EIO',
-    )
+    const known = durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'further, as the journal shows'
+    throw new DiskError(`Records are gone: the log was durable ${known}, and ends at ${logEndOffset}`, 'EIO')
   }
 
   /**

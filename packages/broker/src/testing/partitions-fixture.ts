@@ -62,6 +62,7 @@ export class PartitionsFixture {
   cluster: ClusterPorts = noCluster()
   partitions!: Partitions
   directories!: LogDirectory[]
+  readonly #journalRandom = seededRandom('keys')
 
   constructor(options: { paths?: readonly string[]; syncDelaysMs?: number[]; seed?: string } = {}) {
     this.paths = options.paths ?? ['/data']
@@ -119,8 +120,7 @@ export class PartitionsFixture {
     const { directories } = this
     const options = {
       isOn: true,
-      ownSyncsMax: 0,
-      random: seededRandom('keys'),
+      random: this.#journalRandom,
       clock: timers,
       timers,
       logger,

@@ -49,7 +49,7 @@ function filesOf({ disk }: CommandContext, path: string): string[] {
     return dumpedFiles(disk, path.replace(/\/+$/, ''))
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ENOTDIR') throw error
-    const known = '.log, .index, .timeindex, .txnindex, .snapshot, .damaged or checkpoint'
+    const known = '.log, .index, .timeindex, .txnindex, .snapshot, .damaged, journal or checkpoint'
     throw new UsageError(`"${path}" is neither a ${known} file nor a directory with such files`)
   }
 }

@@ -3,6 +3,7 @@
  * place by text that occurs there and nowhere else in its file; a test says when one does not fit any more. Who changes
  * such a place changes the edit with it, so that it is the same bug still. Pure data.
  */
+import { JOURNAL_BUGS } from './journal-bugs.ts'
 
 export interface Edit {
   /** Below packages/. */
@@ -925,4 +926,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...JOURNAL_BUGS,
 ]

@@ -1,6 +1,5 @@
 /** The scenario `queues`: a share group as a job queue, through the client library. queue-run.ts has the course of a run. */
 import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
-import { KNOWN_FAULTS } from '../known-faults.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { KNOWN_QUEUE_FAULTS } from './known-faults.ts'
 import { runQueue } from './queue-run.ts'
@@ -23,6 +22,6 @@ export const QUEUE_SCENARIO: Scenario = {
       'dead-letter outage',
     ],
   ],
-  knownFaults: [...KNOWN_QUEUE_FAULTS, ...KNOWN_FAULTS],
+  knownFaults: KNOWN_QUEUE_FAULTS,
   run: runQueue,
 }

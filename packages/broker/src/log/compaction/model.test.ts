@@ -373,7 +373,7 @@ async function opened(model: Model, fixture: LogFixture, journal: Journal): Prom
 
 function openJournal({ random, hasJournal, cleanShutdown }: Model, fixture: LogFixture): Promise<Journal> {
   const { disk, syncs, time: timers, logger } = fixture
-  const options = { isOn: hasJournal, isNeedless: cleanShutdown, fileBytesMax: JOURNAL_FILE_BYTES_MAX, ownSyncsMax: 0 }
+  const options = { isOn: hasJournal, isStale: cleanShutdown, fileBytesMax: JOURNAL_FILE_BYTES_MAX }
   return Journal.open({ disk, syncs, clock: timers, timers, logger, random, directory: dirname(DIRECTORY), ...options })
 }
 

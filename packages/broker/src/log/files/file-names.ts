@@ -14,6 +14,10 @@ export const CLEANED_SUFFIX = '.cleaned'
 export const SWAP_SUFFIX = '.swap'
 /** An empty file: from its offset on the log may not be durable, even after a sync. See failed-sync-file.ts. */
 export const FAILED_SYNC_SUFFIX = '.unsure'
+/** Added to the name of a file that is kept for an operator. No broker reads it again. */
+export const DAMAGED_SUFFIX = '.damaged'
+/** An empty file: a journal replay has found that the log lacks durable records. It stays until the controller knows. */
+export const RECORDS_LOST_NAME = 'records.lost'
 
 /** Only log directories have this file, so it distinguishes them from the directories of partitions. */
 export const META_PROPERTIES_NAME = 'meta.properties'

@@ -42,16 +42,20 @@ export async function* dumpSegment(
   { records, offset }: Pick<DumpOptions, 'records' | 'offset'>,
 ): AsyncGenerator<DumpedLine> {
   for await (const part of partsOf(file, baseOffset, offset)) {
-    if (part.kind === 'problem') {
-      yield part
-      continue
-    }
-    const { bytes, position } = part
-    const isValid = checkCrc(bytes, 0)
-    yield { kind: 'batch', fields: batchFields(bytes, position, isValid) }
-    if (!isValid) yield { kind: 'problem', position, problem: 'the checksum of the batch is wrong' }
-    if (records && describeReference(bytes, 0) === null) yield* recordLines(part, offset)
+    if (part.kind === 'problem') yield part
+    else yield* batchLines(part, { records, offset })
   }
+}
+
+export function* batchLines(
+  batch: Omit<PlacedBatch, 'kind'>,
+  { records, offset }: Pick<DumpOptions, 'records' | 'offset'>,
+): Generator<DumpedLine> {
+  const { bytes, position } = batch
+  const isValid = checkCrc(bytes, 0)
+  yield { kind: 'batch', fields: batchFields(bytes, position, isValid) }
+  if (!isValid) yield { kind: 'problem', position, problem: 'the checksum of the batch is wrong' }
+  if (records && describeReference(bytes, 0) === null) yield* recordLines({ ...batch, kind: 'placed' }, offset)
 }
 
 /** The batches, and a problem for the bytes between them that are no batch. */

@@ -10,6 +10,7 @@ import type { Disk } from '@ottla/base/disk/disk.ts'
 import { CheckpointError, parseCheckpoint } from '../files/checkpoint-file.ts'
 import {
   CLEANED_SUFFIX,
+  DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
@@ -20,14 +21,14 @@ import {
 } from '../files/file-names.ts'
 import { LEADER_EPOCHS_NAME } from '../files/leader-epochs.ts'
 import { isSnapshot, storedProducers } from '../producers/producer-state.ts'
-import { DAMAGED_SUFFIX } from '../recovery/damaged-files.ts'
 import { dumpIndex } from './dump-index.ts'
 import { dumpSegment } from './dump-segment.ts'
 import type { DumpedLine, DumpOptions } from './dumped-line.ts'
+import { dumpJournal, journalFileAt } from './inspect-journal.ts'
 
 export type { DumpedFields, DumpedLine, DumpedValue, DumpOptions } from './dumped-line.ts'
 
-type FileKind = 'log' | 'index' | 'timeindex' | 'txnindex' | 'snapshot' | 'checkpoint'
+type FileKind = 'log' | 'index' | 'timeindex' | 'txnindex' | 'snapshot' | 'checkpoint' | 'journal'
 
 const KINDS: ReadonlyMap<string, FileKind> = new Map([
   [LOG_SUFFIX, 'log'],
@@ -57,7 +58,7 @@ export function dumpedFiles(disk: Disk, path: string): string[] {
 /** The path must be one of dumpedFiles. Throws DiskError if it cannot be read. */
 export async function* dumpFile(path: string, options: DumpOptions): AsyncGenerator<DumpedLine> {
   const kind = kindOf(path)
-  const counted = kind !== 'log' ? 'entry' : options.records ? 'record' : 'batch'
+  const counted = kind !== 'log' && kind !== 'journal' ? 'entry' : options.records ? 'record' : 'batch'
   let left = options.limit
   for await (const line of linesOf(path, kind, options)) {
     yield line
@@ -66,6 +67,7 @@ export async function* dumpFile(path: string, options: DumpOptions): AsyncGenera
 }
 
 function kindOf(path: string): FileKind | null {
+  if (journalFileAt(path) !== null) return 'journal'
   const passing = PASSING_SUFFIXES.find((suffix) => path.endsWith(suffix))
   const name = nameIn(passing === undefined ? path : path.slice(0, -passing.length))
   if (CHECKPOINT_NAME.test(name)) return 'checkpoint'
@@ -73,6 +75,7 @@ function kindOf(path: string): FileKind | null {
 }
 
 async function* linesOf(path: string, kind: FileKind | null, options: DumpOptions): AsyncGenerator<DumpedLine> {
+  if (kind === 'journal') return yield* dumpJournal(journalFileAt(path)!, options)
   if (kind === 'snapshot') return yield* dumpSnapshot(options.disk.readFile(path))
   if (kind === 'checkpoint' || kind === null) return yield* dumpCheckpoint(options.disk.readFile(path), path)
   const file = options.disk.open(path, { readOnly: true })

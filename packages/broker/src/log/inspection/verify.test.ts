@@ -121,14 +121,3 @@ test('aborted transactions that are not of the segment, and a recovery point far
   fixture.disk.replaceFile(path, Buffer.alloc(34, 1))
   assert.match((await problems())[0]![1]!, /its version is 257/)
 })
-
-test('with a journal, a high watermark behind the end of a log is no damage, but a recovery point is', async () => {
-  const fixture = await stoppedLog()
-  const severities = async () => (await findings(fixture, '/data')).found.map(({ severity }) => severity)
-  fixture.disk.replaceFile('/data/replication-offset-checkpoint', Buffer.from('0\n1\nt 0 11\n'))
-  assert.deepEqual(await severities(), ['damage'])
-  fixture.disk.replaceFile('/data/.ottla_journal_1_0011223344556677', Buffer.alloc(0))
-  assert.deepEqual(await severities(), ['note', 'rebuilt'])
-  fixture.disk.replaceFile('/data/recovery-point-offset-checkpoint', Buffer.from('0\n1\nt 0 11\n'))
-  assert.deepEqual(await severities(), ['note', 'damage', 'rebuilt'])
-})

@@ -14,19 +14,20 @@ import {
 } from '../files/checkpoint-file.ts'
 import {
   CLEANED_SUFFIX,
+  DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   FAILED_SYNC_SUFFIX,
-  JOURNAL_PREFIX,
   LOG_SUFFIX,
   META_PROPERTIES_NAME,
   offsetInName,
+  RECORDS_LOST_NAME,
   SNAPSHOT_SUFFIX,
   SWAP_SUFFIX,
 } from '../files/file-names.ts'
 import { LEADER_EPOCHS_NAME, parseLeaderEpochs } from '../files/leader-epochs.ts'
 import { PartitionMetadataError, readPartitionMetadata } from '../files/partition-metadata.ts'
 import { isSnapshot } from '../producers/producer-state.ts'
-import { DAMAGED_SUFFIX } from '../recovery/damaged-files.ts'
+import { type JournaledExtent, journalFileAt, verifyJournal } from './inspect-journal.ts'
 import { type Finding, type VerifyOptions, verifySegment } from './verify-segment.ts'
 
 export type { Finding, VerifyOptions }
@@ -39,8 +40,8 @@ export interface Verified {
 }
 
 const LOST_END = 'the log has lost its end, or is another one'
-const IN_JOURNAL = 'the segments may lack records that it has; a start restores them, and an orderly stop removes it'
-const END_IN_JOURNAL = 'a start restores what the journal has of it; check again after that'
+const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
+const JOURNAL_GAP = 'records between the two are lost on this broker'
 const FAR_BEHIND = 'a start that follows no orderly stop reads them all: it takes longer'
 /** A recovery point is reported if so many segments lie wholly behind it. */
 const SEGMENTS_BEHIND_NOTED = 2
@@ -72,7 +73,7 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
     const wanted = 'name a data directory, the directory of a partition, or a .log file'
     throw new DiskError(`Cannot check "${path}": it holds no logs: ${wanted}`, 'ENOENT')
   }
-  if (isPartition) await verifyPartition(path, verified, options)
+  if (isPartition) await verifyPartition(path, { verified, options })
   else await verifyLogDirectory(path, verified, options)
   return verified
 }
@@ -80,23 +81,46 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
 interface Counting {
   readonly verified: Verified
   readonly options: VerifyOptions
+  /** What the journal has of the log. Default: nothing. */
+  readonly journaled?: readonly JournaledExtent[] | undefined
 }
 
-async function addSegment(path: string, name: string, { verified, options }: Counting): Promise<number> {
-  const { endOffset, batches, bytes } = await verifySegment(path, offsetInName(name, LOG_SUFFIX) ?? 0, options)
+/** Returns the end offset that the segment has after a replay of the journal. */
+async function addSegment(
+  path: string,
+  name: string,
+  { verified, options, journaled = [] }: Counting,
+): Promise<number> {
+  const baseOffset = offsetInName(name, LOG_SUFFIX) ?? 0
+  const extents = journaled.filter(({ segment }) => segment === baseOffset)
+  const report = (finding: Finding): void => {
+    const { file, position } = finding
+    const isRestored = file === path && extents.some(({ from, to }) => from <= position! && position! < to)
+    options.report(isRestored ? { ...finding, meaning: IN_JOURNAL, severity: 'rebuilt' } : finding)
+  }
+  let { endOffset, batches, bytes } = await verifySegment(path, baseOffset, { ...options, report })
   verified.segments++
   verified.batches += batches
   verified.bytes += bytes
+  for (const extent of extents) {
+    if (extent.from > bytes) {
+      const problem = `it ends here, and the journal continues it at ${extent.from}`
+      options.report({ file: path, position: bytes, problem, meaning: JOURNAL_GAP, severity: 'damage' })
+      break
+    }
+    bytes = Math.max(bytes, extent.to)
+    endOffset = Math.max(endOffset, extent.endOffset)
+  }
   return endOffset
 }
 
 async function verifyLogDirectory(path: string, verified: Verified, options: VerifyOptions): Promise<void> {
   const logs = new Map<string, Extent>()
   const entries = options.disk.list(path)
-  const journal = entries.find(({ name }) => name.startsWith(JOURNAL_PREFIX) && !name.endsWith(DAMAGED_SUFFIX))
-  if (journal !== undefined) {
-    const file = `${path}/${journal.name}`
-    options.report({ file, position: null, problem: 'it is a journal', meaning: IN_JOURNAL, severity: 'note' })
+  const journal = await verifyJournal(path, options)
+  for (const { name } of entries.filter((entry) => entry.name.endsWith(DAMAGED_SUFFIX) && journalFileAt(entry.name))) {
+    const meaning = 'a journal file that was corrupt or stale; no broker reads it again, but `ottla log dump` does'
+    options.report({ file: `${path}/${name}`, position: null, problem: 'it is a leftover', meaning, severity: 'note' })
   }
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
@@ -104,13 +128,11 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
     // In a local cluster each broker has its log directory here, whose name may look like that of a partition.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
-    } else logs.set(name, await verifyPartition(directory, verified, options))
+    } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))
   }
   for (const name of [RECOVERY_POINT_NAME, LOG_START_NAME, HIGH_WATERMARK_NAME, CLEANER_OFFSET_NAME]) {
     const file = `${path}/${name}`
-    // A recovery point covers only what is durable in the segments.
-    const mayBeInJournal = journal !== undefined && name !== RECOVERY_POINT_NAME
-    if (options.disk.exists(file)) verifyCheckpoint(file, { logs, mayBeInJournal }, options)
+    if (options.disk.exists(file)) verifyCheckpoint(file, logs, options)
   }
 }
 
@@ -120,13 +142,7 @@ interface Extent {
   readonly baseOffsets: readonly number[]
 }
 
-interface CheckedLogs {
-  readonly logs: ReadonlyMap<string, Extent>
-  /** Whether the checkpoint may name records that only the journal has. */
-  readonly mayBeInJournal: boolean
-}
-
-function verifyCheckpoint(file: string, { logs, mayBeInJournal }: CheckedLogs, { disk, report }: VerifyOptions): void {
+function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { disk, report }: VerifyOptions): void {
   try {
     for (const { topic, partition, offset } of parseOffsets(disk.readFile(file), file)) {
       const log = logs.get(`${topic}-${partition}`)
@@ -134,9 +150,7 @@ function verifyCheckpoint(file: string, { logs, mayBeInJournal }: CheckedLogs, {
       const tell = (rest: string, meaning: string, severity: Finding['severity']) =>
         report({ file, position: null, problem: said + rest, meaning, severity })
       if (log === undefined) continue
-      const end = `whose log ends at ${log.endOffset}`
-      if (offset > log.endOffset && mayBeInJournal) tell(end, END_IN_JOURNAL, 'rebuilt')
-      else if (offset > log.endOffset) tell(end, LOST_END, 'damage')
+      if (offset > log.endOffset) tell(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
       const behind = log.baseOffsets.filter((base) => base >= offset).length
       if (file.endsWith(RECOVERY_POINT_NAME) && behind >= SEGMENTS_BEHIND_NOTED)
         tell(`and ${behind} segments lie behind that`, FAR_BEHIND, 'note')
@@ -148,7 +162,8 @@ function verifyCheckpoint(file: string, { logs, mayBeInJournal }: CheckedLogs, {
   }
 }
 
-async function verifyPartition(path: string, verified: Verified, options: VerifyOptions): Promise<Extent> {
+async function verifyPartition(path: string, counting: Counting): Promise<Extent> {
+  const { verified, options } = counting
   const { disk, report } = options
   const names = disk.list(path).flatMap(({ name, isDirectory }) => (isDirectory ? [] : [name]))
   verified.partitions++
@@ -163,7 +178,7 @@ async function verifyPartition(path: string, verified: Verified, options: Verify
       report({ file, position: null, problem, meaning, severity: baseOffset < endOffset ? 'damage' : 'note' })
     }
     baseOffsets.push(baseOffset)
-    endOffset = await addSegment(file, name, { verified, options })
+    endOffset = await addSegment(file, name, counting)
   }
   for (const name of names) verifySmallFile(path, name, options)
   return { endOffset: endOffset ?? 0, baseOffsets }
@@ -174,6 +189,8 @@ function verifySmallFile(path: string, name: string, { disk, report }: VerifyOpt
   const tell = (problem: string, meaning: string, severity: Finding['severity'] = 'rebuilt') =>
     report({ file, position: null, problem, meaning, severity })
   for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) tell('it is a leftover', meaning, 'note')
+  if (name === RECORDS_LOST_NAME)
+    tell('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
   if (name === LEADER_EPOCHS_NAME && parseLeaderEpochs(disk.readFile(file), file) === null) {
     tell('it is no checkpoint of leader epochs', 'a start takes them from the batches')
   }

@@ -1,117 +1,73 @@
-/** Owns reading the files of a journal after a crash, also where the disk cannot read all of them: what each log may lack. */
-import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+/** Owns reading the groups of journal files in bounded memory, and detecting lost groups. A read error is never taken for missing data. */
+import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
 import {
   BLOCK_BYTES,
-  type Damage,
   type Entry,
+  groupBytesOf,
   type JournalFileName,
-  type ScannedFile,
-  scanJournalFile,
+  paddedBytes,
+  parseGroup,
 } from './journal-format.ts'
-import type { SourcedRange } from './restore-log.ts'
 
-/** Read and checked in one turn of the event loop. */
+/** Read and checked in one turn of the event loop, unless a group is larger. */
 const PIECE_BYTES = 256 * 1024
 
 export interface ReadableFile extends JournalFileName {
   readonly path: string
 }
 
-/** The entries of one log. */
-export interface LogEntries<File> {
-  /** In their order, without those that are forgotten. */
-  ranges: (SourcedRange & { readonly file: File })[]
-  /** The last file with any entry of the log. */
-  last: File
+export interface Group<File> {
+  readonly file: File
+  readonly position: number
+  /** With the padding. */
+  readonly bytes: number
+  readonly number: number
+  readonly entries: readonly Entry[]
+  /** Groups that were durable are missing before this one. */
+  readonly followsDamage: boolean
 }
 
-export interface ReadJournal<File> {
-  readonly logs: ReadonlyMap<string, LogEntries<File>>
-  readonly damaged: ReadonlyMap<File, readonly Damage[]>
-  /** The number of the next group; null if there was none. */
-  readonly nextGroup: number | null
-}
-
-/**
- * `files` are in their order. Those that somebody has removed count as empty. The result has their content, up to the size of a journal.
- * Rejects with DiskError.
- */
-export async function readJournal<File extends ReadableFile>(
+/** The valid groups of the files, which are in ascending order. Rejects with DiskError. */
+export async function* readGroups<File extends ReadableFile>(
   disk: Disk,
   files: readonly File[],
-): Promise<ReadJournal<File>> {
-  const logs = new Map<string, LogEntries<File>>()
-  const damaged = new Map<File, readonly Damage[]>()
-  let nextGroup: number | null = null
-  for (const file of files) {
-    const scanned = await readFile(disk, file, {
-      nextGroup,
-      onEntry: (entry, source) => {
-        const log = logs.get(entry.name) ?? { ranges: [], last: file }
-        logs.set(entry.name, log)
-        log.last = file
-        if (entry.kind === 'batches') log.ranges.push({ ...entry, source, file })
-        else log.ranges = log.ranges.filter(({ segment }) => segment >= entry.below)
-      },
-    })
-    if (scanned.damage.length > 0) damaged.set(file, scanned.damage)
-    nextGroup = scanned.nextGroup
-  }
-  return { logs, damaged, nextGroup }
-}
-
-interface ReadOptions {
-  readonly nextGroup: number | null
-  /** `source` is the content of the file. */
-  readonly onEntry: (entry: Entry, source: Buffer) => void
-}
-
-async function readFile(
-  disk: Disk,
-  { path, key }: ReadableFile,
-  { nextGroup, onEntry }: ReadOptions,
-): Promise<ScannedFile> {
-  if (!disk.exists(path)) return { damage: [], nextGroup: null }
-  const file = disk.open(path, { readOnly: true })
-  try {
-    const source = Buffer.alloc(file.size())
-    const scan = scanJournalFile(source, { key, nextGroup, onEntry: (entry) => onEntry(entry, source) })
-    return await scanWhatIsThere(file, source, scan)
-  } finally {
-    file.close()
+): AsyncGenerator<Group<File>> {
+  let nextNumber = Number.POSITIVE_INFINITY
+  for (const [index, file] of files.entries()) {
+    // Files are removed in any order, so only consecutive files have consecutive groups.
+    if (files[index - 1]?.number !== file.number - 1) nextNumber = Number.POSITIVE_INFINITY
+    const opened = disk.open(file.path, { readOnly: true })
+    try {
+      let end = 0
+      for await (const group of validGroups(opened, file.key)) {
+        yield { ...group, file, followsDamage: group.position > end || group.number > nextNumber }
+        end = group.position + group.bytes
+        nextNumber = group.number + 1
+      }
+    } finally {
+      opened.close()
+    }
   }
 }
 
-/** Reads what the scan needs next, and then lets it go on. */
-async function scanWhatIsThere(
-  file: DiskFile,
-  content: Buffer,
-  scan: ReturnType<typeof scanJournalFile>,
-): Promise<ScannedFile> {
-  let end = 0
-  for (;;) {
-    const step = scan.next()
-    if (step.done) return step.value
-    for (; end < step.value; end += PIECE_BYTES)
-      await readWhatIsThere(file, content.subarray(end, end + PIECE_BYTES), end)
+async function* validGroups(file: DiskFile, key: Buffer) {
+  const size = file.size()
+  /** The bytes of the file from `position` on, as far as they were read. */
+  let ahead: Buffer = Buffer.alloc(0)
+  for (let position = 0; position < size; ) {
+    if (ahead.length === 0) ahead = await read(file, position, PIECE_BYTES)
+    const groupBytes = groupBytesOf(ahead, key)
+    const fits = groupBytes > 0 && position + groupBytes <= size
+    if (fits && groupBytes > ahead.length) ahead = await read(file, position, paddedBytes(groupBytes))
+    const group = fits ? parseGroup(ahead.subarray(0, groupBytes)) : null
+    const bytes = group === null ? BLOCK_BYTES : paddedBytes(groupBytes)
+    if (group !== null) yield { ...group, position, bytes }
+    position += bytes
+    ahead = ahead.subarray(bytes)
   }
 }
 
-/** Has zeros for the blocks that the disk cannot read: the groups behind them count all the same. */
-async function readWhatIsThere(file: DiskFile, piece: Buffer, at: number): Promise<void> {
-  if (await canRead(file, piece, at)) return
-  for (let block = 0; block < piece.length; block += BLOCK_BYTES) {
-    const bytes = piece.subarray(block, block + BLOCK_BYTES)
-    if (!(await canRead(file, bytes, at + block))) bytes.fill(0)
-  }
-}
-
-async function canRead(file: DiskFile, into: Buffer, position: number): Promise<boolean> {
-  try {
-    await file.read(into, position)
-    return true
-  } catch (error) {
-    if (error instanceof DiskError && error.code === 'EIO') return false
-    throw error
-  }
+async function read(file: DiskFile, position: number, bytes: number): Promise<Buffer> {
+  const buffer = Buffer.allocUnsafeSlow(bytes)
+  return buffer.subarray(0, await file.read(buffer, position))
 }

@@ -1,378 +1,346 @@
 /**
- * Owns the journal of one log directory. A log that has to make a few new batches durable gives them to the journal, which writes those
- * of all logs together and syncs them at once. So `acks=all` costs one sync, however many partitions have new records. The logs write
- * their own files as without a journal, and sync them later. After a crash the journal restores what these files lack, before any log
- * is opened (restore-log.ts).
+ * Owns the journal of one log directory. Logs that need a few new batches to be durable join the next group, which is written and fsynced
+ * once. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as without a journal.
  *
- * The journal does not always pay: sync-choice.ts says when a log syncs its own file instead. Such a log does not wait until the journal has
- * synced its last batches.
+ * Invariant: a batch that a group has made durable stays in a journal file until its segment is fsynced.
  *
- * Bounds: when a file of the journal is full or a minute old, it ends, and the logs with batches in it settle: they sync their own files,
- * a few at a time (journal-files.ts). While there are `FILES_MAX` files, the journal takes no more batches, and each log syncs its own
- * files. So a journal stays small, and a start short.
+ * A checkpoint begins the next file, flushes the logs of the earlier ones beside the groups, and removes those files. One runs at a time,
+ * and the current file grows meanwhile: so the size of the journal follows the time of one pass over all logs. A checkpoint releases
+ * space as it progresses. If the logs write faster than that, they wait.
  *
- * Before a log is cut, compacted, or begun anew in a directory of the same name, the journal forgets its batches, durably. Otherwise a
- * crash would bring them back. The first batches of a log since it was opened forget what is older: recovery may have cut the log, and
- * then old batches that do not fit would hide the new ones.
- *
- * After a failed sync nobody knows what the file holds. The journal takes nothing more until the next start, and all logs settle. If
- * the disk is full, the logs sync their own files, and the next batches try the journal again.
+ * After a failed write or fsync, the logs of the group fsync their own files, and the next group begins a new file.
  */
-
-import { assert } from '@ottla/base/assert.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import { Counter } from '@ottla/base/counters.ts'
+import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { WithProbes } from '../../probes/probes.ts'
-import { isDiskFull } from '../log-errors.ts'
+import { newIncarnation } from '../files/incarnation-file.ts'
 import { GroupWriter } from './group-writer.ts'
-import {
-  FILES_MAX,
-  type GatheredBatches,
-  JournalFiles,
-  type JournalFilesOptions,
-  type Settle,
-} from './journal-files.ts'
-import { GroupBuffer, type JournaledRange } from './journal-format.ts'
-import { type ChoiceLimits, SyncChoice } from './sync-choice.ts'
+import { type FlushableLog, forEachLog, type JournalFile, JournalFiles } from './journal-files.ts'
+import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
+import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
 
-/** With more bytes, the next file begins. */
-const FILE_BYTES_MAX = 16 * 1024 * 1024
-/** After this time the logs settle and the file is removed, so that deleted records do not stay in it. */
-const FILE_MS_MAX = 60_000
-/** A larger group would delay all logs for the sake of one. */
-const GROUP_BYTES_MAX = 8 * 1024 * 1024
-
-/** For tests. */
-export interface JournalLimits extends ChoiceLimits {
-  /** Default: `FILE_BYTES_MAX`. */
+export interface JournalLimits {
+  /** A log with more new bytes fsyncs its own file: that costs less than writing them twice. */
+  readonly rangeBytesMax?: number
+  /** A checkpoint begins when the current file has this size for every `LOGS_PER_FILE` of its logs. */
   readonly fileBytesMax?: number
-  /** Default: `FILE_MS_MAX`. */
+  /** A checkpoint begins when the current file has this age, so that deleted records do not stay in it. */
   readonly fileMsMax?: number
+  /** For the file of a checkpoint in progress and the current one together. */
+  readonly capacityBytes?: number
 }
 
-export interface JournalOptions extends WithProbes, JournalFilesOptions, JournalLimits {
-  readonly clock: Clock
+const DEFAULT_LIMITS: Required<JournalLimits> = {
+  rangeBytesMax: 64 * 1024,
+  fileBytesMax: 16 * 1024 * 1024,
+  fileMsMax: 60_000,
+  capacityBytes: 1024 * 1024 * 1024,
+}
+const LOGS_PER_FILE = 256
+/** The part of a file's capacity that is free when a checkpoint begins. Its progress releases the rest. */
+const INITIAL_SHARE = 0.25
+/** A group is copied and checksummed in one turn of the event loop. */
+const GROUP_BYTES_MAX = 4 * 1024 * 1024
+/** The part of `fileBytesMax` that is filled with zeros at one time. The group that is fsynced with them waits longer. */
+const FILL_SHARE = 1 / 64
+/** After two failures within this time, the journal begins no file for as long. */
+const RETRY_BACKOFF_MS = 1000
+/** The shortest time between two log lines about failures, or about a full journal. */
+const LOG_INTERVAL_MS = 60_000
+
+export interface JournalOptions extends WithProbes, JournalRecoveryOptions, JournalLimits {
   readonly timers: Timers
-  /** Whether it takes batches. Otherwise it only restores what an earlier process has left. */
+  /** Whether it takes batches. Otherwise it only replays what an earlier process has left. */
   readonly isOn: boolean
-  /** The logs were closed in order after the last entry, so the journal tells nothing about them. */
-  readonly isNeedless: boolean
-  /** A version that knows no journal has used the logs after the last entry, and has not closed them. */
+  /** A release that does not know this journal has used the logs since its files were written. */
   readonly isStale?: boolean
 }
 
-/** The file that is written to. */
-interface CurrentFile {
-  readonly groups: GroupWriter
-  readonly key: Buffer
-  readonly begunMs: number
+export interface JournaledLog extends FlushableLog {
+  /**
+   * Begins the log's round of syncing, and returns the log key of its entry in the group. Returns null if no round is due any more, or if
+   * the log fsyncs its own files, as it must without a group.
+   */
+  joinGroup(group: GroupBuffer | null): string | null
+  /** If the group is not durable, the log fsyncs its own files. */
+  groupEnded(isDurable: boolean): void
+}
+
+/** The checkpoint in progress. */
+interface Checkpoint {
+  /** The bytes of the groups since it began. */
+  bytes: number
+  /** The part of its logs that have flushed, from 0 to 1. */
+  progress: number
 }
 
 export class Journal {
-  readonly choice: SyncChoice
+  readonly limits: Required<JournalLimits>
+  /** Rounds in which a log fsynced its own files: for many new bytes, for other files than its segment, or after a journal failure. */
+  readonly fallbacks = { large: new Counter(), metadata: new Counter(), error: new Counter() }
+  readonly failures = new Counter()
+  /** The time for which logs have waited for space. */
+  readonly fullMs = new Counter()
+  /** The duration of the last checkpoint. */
+  checkpointMs = 0
   readonly #options: JournalOptions
   readonly #files: JournalFiles
-  readonly #fileBytesMax: number
-  /** The entries of the next group. */
+  readonly #recovery: JournalRecovery
   readonly #group = new GroupBuffer()
-  /** The logs that have them. Null: the log has no batches among them. */
-  #gathered = new Map<string, GatheredBatches | null>()
-  /** The logs whose old entries it forgets. */
-  #renewed: string[] = []
-  /** Resolves when the next group is written: to true if it is durable. */
-  #next: Deferred<boolean> | null = null
+  /** The logs that wait for the next group, in the order of their requests. */
+  readonly #due = new Set<JournaledLog>()
+  #current: JournalFile | null = null
+  #firstGroupMs = 0
+  #zeros: Buffer | null = null
+  #isScheduled = false
   #writing: Promise<void> | null = null
-  /** The next group begins another file. */
-  #isFileOver = false
-  #current: CurrentFile | null = null
-  #isSyncing = false
-  /** The journal is the faster way for a log of the next group. */
-  #isFaster = false
-  #groupNumber = 0
+  #rolling: Promise<void> | null = null
+  #checkpointing: Promise<void> | null = null
+  #checkpoint: Checkpoint | null = null
+  #fullSinceMs: number | null = null
+  #failedMs = Number.NEGATIVE_INFINITY
+  #retryMs = 0
+  readonly #loggedMs = { failure: Number.NEGATIVE_INFINITY, full: Number.NEGATIVE_INFINITY }
   #isOn: boolean
 
   private constructor(options: JournalOptions) {
+    const { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes } = { ...DEFAULT_LIMITS, ...options }
+    this.limits = { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes }
     this.#options = options
     this.#files = new JournalFiles(options)
-    this.#fileBytesMax = options.fileBytesMax ?? FILE_BYTES_MAX
-    this.choice = new SyncChoice(options)
+    this.#recovery = new JournalRecovery(this.#files, options)
     this.#isOn = options.isOn
   }
 
-  /**
-   * The files of all logs have what was acknowledged. Rejects with DiskError if the journal of the last process cannot be read, or cannot
-   * be removed though it is needless.
-   */
+  /** Replays the files of the last process. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
   static async open(options: JournalOptions): Promise<Journal> {
     const journal = new Journal(options)
-    if (options.isStale) journal.#files.giveUp()
-    else if (!options.isNeedless) journal.#groupNumber = (await journal.#files.restore()) ?? 0
-    const removed = journal.#files.removeOld()
-    // Files that tell of the logs as they are can stay, and the next log that settles removes them.
-    await (options.isNeedless || options.isStale ? removed : removed.catch(() => {}))
-    // If such a log is cut, the journal of its new log directory forgets the batches, and this one would bring them back.
-    await Promise.all(journal.#files.moved.map((name) => journal.forget(name)))
+    if (options.isStale) await journal.#setAside()
+    if (journal.isEmpty) journal.#recovery.isRead = true
+    else await journal.#recovery.replay()
     return journal
   }
 
-  /** Whether a start would find nothing to restore. */
-  get isEmpty(): boolean {
-    return this.#files.count === 0
-  }
-
-  /**
-   * Whether a log whose round begins with so many new bytes should write them twice, rather than sync its own file. `unsettledBytes` of
-   * the log are durable in the journal alone.
-   */
-  isWorth(bytes: number, unsettledBytes = 0): boolean {
-    const state = { unsettledBytes, groupBytes: this.#group.bytes, isSyncing: this.#isSyncing }
-    if (this.#isOn && this.choice.isJournalFaster(bytes, state) && this.#isReady()) {
-      this.#isFaster = true
-      return true
-    }
-    return this.choice.isWorthSharing(bytes, this.#next !== null)
-  }
-
-  /** Whether a file has room for the next group. If not, one begins meanwhile: a log's own sync takes less time than that. */
-  #isReady(): boolean {
-    if (!this.#isCurrentFull) return true
-    if (this.#writing === null && !this.#isFull) this.#work(this.#beginFile())
-    return false
-  }
-
-  /**
-   * Takes a copy of the batches. Resolves to true when they are durable, and to false if the log has to sync its own files. Null if the
-   * journal takes nothing now, which means the same.
-   */
-  append(range: JournaledRange, parts: readonly Buffer[], settle: Settle): Promise<boolean> | null {
-    if (!this.#isOn || this.#group.bytes + range.bytes > GROUP_BYTES_MAX || this.#isFull) return null
-    if (this.#options.probes?.buggify('journal.append-refused')) return null
-    if (this.#files.areOld(range.name)) {
-      this.#group.addForget(range.name, Number.MAX_SAFE_INTEGER)
-      this.#renewed.push(range.name)
-    }
-    this.#group.addBatches(range, parts)
-    this.#gathered.set(range.name, { settle, segment: range.segment })
-    return this.#written()
-  }
-
-  /** Logs that have failed, or were never opened, and need files of the journal until they are open or deleted. */
-  get stuckCount(): number {
-    return this.#files.stuck.length
-  }
-
-  get #isFull(): boolean {
-    return this.#files.count >= FILES_MAX && this.#isCurrentFull
-  }
-  get #isCurrentFull(): boolean {
-    return this.#current === null || this.#current.groups.isFull
-  }
-
-  /** The own files of the log have everything, durably; or nobody needs it any more. */
-  settled(name: string): void {
-    this.#files.settled(name)
-  }
-
-  /**
-   * From now on no crash brings back the batches of this log, or those of its segments that begin below an offset. Their segments are
-   * settled. Durable when it resolves. Rejects with DiskError.
-   */
-  async forget(name: string, below = Number.MAX_SAFE_INTEGER): Promise<void> {
-    if (!this.#files.has(name, below)) return
-    this.#options.probes?.reach('journal.forgetting')
-    // Also where it takes no batches: a log that has failed may need the files for long.
-    this.#group.addForget(name, below)
-    if (!this.#gathered.has(name)) this.#gathered.set(name, null)
-    if (await this.#written()) return this.#files.forgotten(name, below)
-    await this.#empty()
-    if (!this.#files.has(name, below)) return
-    const { directory } = this.#options
-    throw new DiskError(`Cannot remove the journal in "${directory}": a log that has failed needs it`, 'EBUSY')
-  }
-
-  /**
-   * Called before a log is opened from its files. If it has failed, they are restored as at the start. Returns the base offset of its last
-   * segment if the file of that was synced since, and so was its name; otherwise null. Rejects with DiskError.
-   */
-  async restore(name: string): Promise<number | null> {
-    const durableSegment = await this.#files.restoreOne(name)
-    this.#files.noteOld(name, true)
-    return durableSegment
-  }
-
-  /** Called regularly. */
-  checkFiles(): void {
-    this.#lookForFiles()
-    const { clock, fileMsMax = FILE_MS_MAX } = this.#options
-    const isOld = this.#current !== null && clock.monotonicMs() - this.#current.begunMs >= fileMsMax
-    // An earlier file is still needed by a log that has failed. Each further file would bring the journal closer to `FILES_MAX`.
-    if (isOld && this.#files.count === 1) void this.#empty().catch(() => {})
-  }
-
-  /**
-   * If a file was removed while the broker runs, the logs settle, and the journal goes on with another one: a loss of
-   * power would take what was in the lost file alone.
-   */
-  #lookForFiles(): void {
-    if (!this.#files.findLost()) return
+  async #setAside(): Promise<void> {
     const { logger, directory } = this.#options
-    logger.error(
-      'A file of the journal was removed while the broker runs: the partitions sync their own files now, which have all records. Let nothing remove files from the log directory',
-      { directory },
-    )
-    void this.#empty().catch(() => {})
+    for (const file of this.#files.all) file.isDamaged = file.bytes > 0
+    if (this.bytes > 0) {
+      logger.error(
+        'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Without other replicas, records that only the journal had are lost',
+        { directory },
+      )
+    }
+    await this.#files.removeUnneeded([...this.#files.all])
   }
 
-  /** Called when all logs are closed. The files stay if a log needs them. Rejects with DiskError. */
+  get isOn(): boolean {
+    return this.#isOn
+  }
+  /** Whether a start would find nothing to replay. */
+  get isEmpty(): boolean {
+    return this.#files.all.length === 0
+  }
+  get bytes(): number {
+    return this.#files.all.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+  /** The number of offline logs that retain files. They do not count towards the capacity. */
+  get offlineCount(): number {
+    return this.#files.offlineKeys.size
+  }
+
+  newIncarnation(): string {
+    return newIncarnation(this.#options.random)
+  }
+
+  /**
+   * Called before the log in this directory is opened from its files, or created. Replays what its segments may lack. Returns the base
+   * offset of its last segment if a replay has fsynced it, otherwise null. Rejects with DiskError.
+   */
+  restore(directory: string): Promise<number | null> {
+    return this.#recovery.restore(directory)
+  }
+
+  /** Calls `joinGroup` of the log when the next group is written. */
+  enqueue(log: JournaledLog): void {
+    this.#due.add(log)
+    if (this.#isScheduled || this.#writing !== null) return
+    this.#isScheduled = true
+    // All logs with new batches in this turn of the event loop join the same group.
+    this.#options.timers.soon(this.#writeNext)
+  }
+
+  /** Called every second. */
+  checkFiles(): void {
+    const { clock, disk } = this.#options
+    const current = this.#current
+    try {
+      // The kernel lets a process write and fsync a removed file, but a power failure would take it.
+      if (current !== null && !disk.exists(current.path)) throw new DiskError(`"${current.path}" was removed`, 'ENOENT')
+    } catch (error) {
+      this.#fail(error, current)
+    }
+    const isOld =
+      current !== null && current.bytes > 0 && clock.monotonicMs() - this.#firstGroupMs >= this.limits.fileMsMax
+    if (isOld || this.#files.all.some(({ isEnded }) => isEnded)) this.#startCheckpoint({ rolls: isOld })
+  }
+
+  /** Called when all logs are closed. The files that an offline log needs stay. */
   async close(): Promise<void> {
     this.#isOn = false
-    while (this.#writing !== null) await this.#writing
-    await this.#empty()
-    await this.#files.idle()
+    await Promise.all([this.#recovery.idle(), this.#rolling])
+    while ((this.#writing ?? this.#checkpointing) !== null) await (this.#writing ?? this.#checkpointing)
+    this.#startCheckpoint({ rolls: true })
+    await this.#checkpointing
   }
 
-  /** Makes the logs settle, and removes all files that no log needs then. Rejects with DiskError. */
-  async #empty(): Promise<void> {
-    this.#isFileOver = true
-    if (this.#writing === null) this.#endFile()
-    else await this.#writing
-    await this.#files.empty()
-  }
-
-  #written(): Promise<boolean> {
-    if (this.#next === null) {
-      this.#next = deferred()
-      // All logs with new batches in this turn of the event loop come into the same group.
-      this.#options.timers.soon(this.#write)
-    }
-    return this.#next.promise
-  }
-
-  /** What comes while a group is written and synced makes up the next one, unless its logs are better off without a wait. */
-  readonly #write = (): void => {
-    if (this.#next !== null && this.#isNeedless) this.#leave()
-    if (this.#next === null || this.#writing !== null) return
-    this.#work(this.#writeNext(this.#next))
-  }
-
-  /** The next group waits for this work on the files. */
-  #work(work: Promise<unknown>): void {
-    this.#writing = work.then(() => {
+  readonly #writeNext = (): void => {
+    this.#isScheduled = false
+    if (this.#writing !== null || this.#due.size === 0 || this.#mustWait()) return
+    this.#writing = this.#writeGroup().then(() => {
       this.#writing = null
-      if (this.#isFileOver) this.#endFile()
-      this.#write()
+      this.#writeNext()
     })
   }
 
-  async #writeNext(written: Deferred<boolean>): Promise<void> {
-    const isBegun = await this.#beginFile()
-    // The logs have left meanwhile, as the disk had room again. Those that came since make up the next group.
-    if (this.#next !== written) return
-    this.#next = null
-    written.resolve(isBegun ? await this.#writeGroup() : this.#refuse())
+  /** Whether the groups are ahead of the checkpoint. Accounts for the time of the wait. */
+  #mustWait(): boolean {
+    const { clock, logger, directory, probes } = this.#options
+    const { bytes = 0, progress = 1 } = this.#checkpoint ?? {}
+    const isFull = bytes >= (this.limits.capacityBytes / 2) * (INITIAL_SHARE + (1 - INITIAL_SHARE) * progress)
+    if (this.#fullSinceMs !== null) this.fullMs.add(clock.monotonicMs() - this.#fullSinceMs)
+    this.#fullSinceMs = isFull ? clock.monotonicMs() : null
+    if (isFull) probes?.reach('journal.full')
+    if (isFull && this.#mayLog('full')) {
+      logger.warn(
+        'The journal is full, and producers wait for its checkpoint. Use a faster disk, more log directories or fewer active partitions',
+        { directory, bytes: this.bytes },
+      )
+    }
+    return isFull
   }
 
-  /** The logs of the next group sync their own files. */
-  #leave(): void {
-    this.#next?.resolve(this.#refuse())
-    this.#next = null
+  async #writeGroup(): Promise<void> {
+    if (this.#current === null) await this.#roll()
+    const file = this.#options.probes?.buggify('journal.append-refused') ? null : this.#current
+    const logs: JournaledLog[] = []
+    for (const log of this.#due) {
+      if (this.#group.bytes >= GROUP_BYTES_MAX) break
+      this.#due.delete(log)
+      const logKey = log.joinGroup(file && this.#group)
+      if (logKey === null) continue
+      logs.push(log)
+      file!.logs.set(logKey, log)
+    }
+    if (file === null) return
+    const isDurable = logs.length === 0 || (await this.#commit(file))
+    for (const log of logs) log.groupEnded(isDurable)
+    const { fileBytesMax, capacityBytes } = this.limits
+    const bytesMax = Math.max(fileBytesMax, (fileBytesMax * file.logs.size) / LOGS_PER_FILE)
+    const isLarge = file.bytes >= Math.min(bytesMax, (capacityBytes / 2) * INITIAL_SHARE)
+    if (isLarge && !file.isEnded) this.#startCheckpoint({ rolls: true })
   }
 
-  /** Whether the logs of the next group are better off with their own syncs. */
-  get #isNeedless(): boolean {
-    if (this.#isFaster || !this.choice.areOwnSyncsBetter(this.#gathered.size, this.#group.bytes)) return false
-    return this.#gathered.values().every((batches) => batches !== null)
-  }
-
-  /** False if the disk takes no file. */
-  async #beginFile(): Promise<boolean> {
-    // A full journal still takes what has to be forgotten.
-    if (this.#current !== null && (!this.#isCurrentFull || this.#files.count >= FILES_MAX)) return true
-    this.#endFile()
+  /** Writes and fsyncs the group. Returns whether it is durable. */
+  async #commit(file: JournalFile): Promise<boolean> {
+    const { clock, disk, syncs, probes } = this.#options
     try {
-      const { path, key } = await this.#files.begin()
-      const begunMs = this.#options.clock.monotonicMs()
-      this.#current = { groups: new GroupWriter(this.#options.disk.open(path), this.#fileBytesMax), key, begunMs }
-      this.#options.probes?.reach('journal.file-begun')
+      const group = this.#group.seal({ key: file.key, number: this.#recovery.nextGroup })
+      if (file.bytes === 0) this.#firstGroupMs = clock.monotonicMs()
+      file.bytes += group.length
+      if (this.#checkpoint !== null) this.#checkpoint.bytes += group.length
+      this.#zeros ??= Buffer.alloc(Math.max(2 * BLOCK_BYTES, this.limits.fileBytesMax * FILL_SHARE))
+      file.writer ??= new GroupWriter(disk.open(file.path), this.#zeros)
+      file.writer.write(group)
+      probes?.reach('journal.group-written')
+      await syncs.syncAtOnce(file.writer.file)
+      this.#recovery.nextGroup++
       return true
     } catch (error) {
-      this.#failed(error)
+      this.#fail(error, file)
       return false
-    }
-  }
-
-  #endFile(): void {
-    this.#isFileOver = false
-    this.#current?.groups.file.close()
-    this.#current = null
-    this.#files.end()
-  }
-
-  async #writeGroup(): Promise<boolean> {
-    assert(this.#current !== null, 'A file is open')
-    const { groups, key } = this.#current
-    const { bytes } = this.#group
-    try {
-      groups.write(this.#group.seal({ key, number: this.#groupNumber }))
-      this.#groupNumber++
-    } catch (error) {
-      this.#failed(error)
-      return this.#refuse()
-    }
-    for (const [name, batches] of this.#gathered) this.#files.note(name, batches)
-    this.#options.probes?.reach('journal.group-written')
-    const renewed = this.#renewed
-    this.#clear()
-    try {
-      await this.#sync(groups.file, bytes)
-      for (const name of renewed) this.#files.noteOld(name, false)
-      return true
-    } catch (error) {
-      this.#failed(error)
-      if (isDiskFull(error)) {
-        // The group would look like damage if the disk has lost it, and later ones follow.
-        groups.takeBack()
-        this.#groupNumber--
-      }
-      return false
-    }
-  }
-
-  async #sync(file: DiskFile, bytes: number): Promise<void> {
-    const timed = this.choice.time('journal', bytes)
-    this.#isSyncing = true
-    try {
-      await this.#options.syncs.syncAtOnce(file)
-      timed?.()
     } finally {
-      this.#isSyncing = false
+      this.#group.clear()
     }
   }
 
-  /** The next group is empty. */
-  #clear(): void {
-    this.#isFaster = false
-    this.#group.clear()
-    this.#gathered = new Map()
-    this.#renewed = []
+  /** Ends the current file, and begins the next one if the disk allows. Groups continue in the old file meanwhile. */
+  #roll(): Promise<void> {
+    this.#rolling ??= this.#createFile().then((next) => {
+      if (this.#current !== null) this.#current.isEnded = true
+      this.#current = next
+      this.#rolling = null
+    })
+    return this.#rolling
   }
 
-  #refuse(): false {
-    this.#clear()
-    return false
+  async #createFile(): Promise<JournalFile | null> {
+    if (!this.#isOn || this.#options.clock.monotonicMs() < this.#retryMs) return null
+    try {
+      const file = await this.#files.create()
+      this.#options.probes?.reach('journal.file-begun')
+      return file
+    } catch (error) {
+      this.#fail(error, null)
+      return null
+    }
   }
 
-  #failed(error: unknown): void {
+  #startCheckpoint({ rolls }: { readonly rolls: boolean }): void {
+    if (this.#checkpointing !== null || !this.#recovery.isRead) return
+    const { clock } = this.#options
+    const startedMs = clock.monotonicMs()
+    this.#checkpoint = { bytes: 0, progress: 0 }
+    this.#checkpointing = this.#runCheckpoint(this.#checkpoint, rolls).then(() => {
+      this.#checkpointing = null
+      this.#checkpoint = null
+      if (rolls) this.checkpointMs = clock.monotonicMs() - startedMs
+      this.#writeNext()
+    })
+  }
+
+  async #runCheckpoint(checkpoint: Checkpoint, rolls: boolean): Promise<void> {
+    await (rolls ? this.#roll() : this.#rolling)
+    const ended = this.#files.all.filter(({ isEnded }) => isEnded)
+    // The group in flight may be the last one of these files.
+    await this.#writing
+    const logs = new Map(ended.flatMap((file) => [...file.logs]))
+    await forEachLog(logs.entries(), async ([logKey, log]) => {
+      await log?.flush()
+      if (log?.isOffline === false) for (const file of ended) file.logs.delete(logKey)
+      checkpoint.progress += 1 / logs.size
+      if (this.#fullSinceMs !== null) this.#writeNext()
+    })
+    this.#options.probes?.reach('journal.logs-flushed')
+    try {
+      for (const file of ended) file.writer?.file.close()
+      await this.#files.removeUnneeded(ended)
+    } catch (error) {
+      this.#fail(error, null)
+    }
+  }
+
+  /** No group follows in `file`. The next `checkFiles` starts the checkpoint that removes it. */
+  #fail(error: unknown, file: JournalFile | null): void {
     if (!(error instanceof DiskError)) throw error
-    if (isDiskFull(error) || !this.#isOn) return
-    this.#isOn = false
-    const { logger, directory } = this.#options
-    logger.error(
-      'The journal of a log directory has failed: until the next start each partition syncs its own files, which takes longer. Look at the disk',
+    const { clock, logger, directory } = this.#options
+    if (file !== null) file.isEnded = true
+    if (file === this.#current) this.#current = null
+    const nowMs = clock.monotonicMs()
+    if (nowMs - this.#failedMs <= RETRY_BACKOFF_MS) this.#retryMs = nowMs + RETRY_BACKOFF_MS
+    this.#failedMs = nowMs
+    this.failures.add()
+    if (!this.#mayLog('failure')) return
+    logger.warn(
+      'Cannot write the journal. Partitions fsync their own files until it works again, which takes longer. The broker retries; check the disk',
       { directory, error },
     )
-    void this.#empty().catch(() => {})
+  }
+
+  #mayLog(topic: 'failure' | 'full'): boolean {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#loggedMs[topic] < LOG_INTERVAL_MS) return false
+    this.#loggedMs[topic] = nowMs
+    return true
   }
 }

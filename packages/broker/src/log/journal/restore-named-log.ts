@@ -1,79 +1,82 @@
 /**
- * Owns finding the files of a log that a journal names, restoring them, and telling the operator what does not fit.
- *
- * After a crash an operator may have moved the log to another log directory, for example because its disk was full. Its batches are
- * written there then, before the journal is removed.
+ * Owns the replay of one log that a journal names: it finds the log's directory, writes the entries, fsyncs, and reports what does not
+ * fit. After a crash an operator may have moved the log to another log directory, for example because its disk was full.
  */
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
-import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { restoreLog, type SourcedRange } from './restore-log.ts'
+import { DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+import { syncOrNote } from '../files/failed-sync-file.ts'
+import { fileName, LOG_SUFFIX, RECORDS_LOST_NAME } from '../files/file-names.ts'
+import { directoryOfLog, type JournalFilesOptions } from './journal-files.ts'
+import type { Entry } from './journal-format.ts'
+import { type Misfit, restoreSegment } from './restore-log.ts'
 
-interface RestoreNamedOptions {
-  readonly disk: Disk
-  readonly syncs: SyncQueue
-  readonly logger: Logger
-  /** The log directory of the journal. */
-  readonly directory: string
-  /** Those of the broker that may have the log if this one has not. */
-  readonly otherDirectories: readonly string[]
-}
+export class LogReplay {
+  readonly logKey: string
+  /** The log cannot be opened until another replay succeeds. */
+  error: DiskError | null = null
+  misfit: Misfit | null = null
+  /** Null if the log is gone, or was truncated or compacted since the entries were written. */
+  directory: string | null = null
+  /** The base offsets of the segments that were written to, ascending. */
+  readonly segments = new Set<number>()
+  readonly #options: JournalFilesOptions
 
-/**
- * `failed`: the files cannot be written, and the log needs the journal when it is opened. `gap`: batches are missing that were in the
- * journal. `moved`: the files are in another log directory.
- */
-export type Restored =
-  | { readonly kind: 'moved' | 'gap' | 'failed' }
-  /** `durableSegment`: see `RestoredLog`. Null also if the files have another history. */
-  | { readonly kind: 'restored'; readonly durableSegment: number | null }
-
-/** Rejects with DiskError if a log that was moved cannot be written: the journal of its new log directory does not know its batches. */
-export async function restoreNamedLog(
-  name: string,
-  ranges: readonly SourcedRange[],
-  options: RestoreNamedOptions,
-): Promise<Restored> {
-  const { disk, logger } = options
-  const directory = `${options.directory}/${name}`
-  try {
-    if (disk.exists(directory)) return await restoreOwn(directory, ranges, options)
-  } catch (error) {
-    if (!(error instanceof DiskError)) throw error
-    logger.warn('Cannot write what the journal has of a log: trying again when the log is opened', { directory, error })
-    return { kind: 'failed' }
+  constructor(logKey: string, options: JournalFilesOptions) {
+    this.logKey = logKey
+    this.#options = options
   }
-  const places = options.otherDirectories.map((other) => `${other}/${name}`).filter((place) => disk.exists(place))
-  for (const place of places) {
-    // A topic of the same name, or a copy from another broker, may have taken the place of the log.
-    const { misfit } = await restoreLog(ranges, { ...options, directory: place })
-    if (misfit === null)
-      logger.info('A log was moved since the crash: it has its records from the journal', { directory, place })
-    else tellOtherHistory(place, logger)
-  }
-  return places.length > 0 ? { kind: 'moved' } : { kind: 'restored', durableSegment: null }
-}
 
-async function restoreOwn(
-  directory: string,
-  ranges: readonly SourcedRange[],
-  options: RestoreNamedOptions,
-): Promise<Restored> {
-  const restored = await restoreLog(ranges, { ...options, directory })
-  if (restored.misfit === null) return { kind: 'restored', durableSegment: restored.segment }
-  if (restored.misfit === 'other history') {
-    tellOtherHistory(directory, options.logger)
-    return { kind: 'restored', durableSegment: null }
+  /** The entries are in journal order, and follow those of the last call. */
+  async write(entries: readonly Entry[]): Promise<void> {
+    for (const [segment, own] of Map.groupBy(entries, (entry) => entry.segment)) {
+      if (this.misfit !== null) return
+      await this.#using(segment, async (file) => {
+        this.segments.add(segment)
+        this.misfit = await restoreSegment(file, own)
+      })
+    }
   }
-  options.logger.error(
-    'A log lacks records that the journal does not have either: without other replicas they are lost',
-    { directory },
-  )
-  return { kind: 'gap' }
-}
 
-function tellOtherHistory(directory: string, logger: Logger): void {
-  logger.warn('The journal tells of another history of a log, as of a copy: it is not used. There is nothing to do', {
-    directory,
-  })
+  /** Makes everything durable that was written. */
+  async finish(): Promise<void> {
+    const { disk, syncs, logger } = this.#options
+    for (const offset of this.segments) {
+      await this.#using(offset, async (file, directory) => {
+        await syncOrNote(file, { disk, syncs, directory, offset })
+        if (this.misfit !== 'gap') return
+        disk.open(`${directory}/${RECORDS_LOST_NAME}`, { create: true }).close()
+        await syncs.syncNames(directory)
+      })
+    }
+    const { directory, error } = this
+    if (error !== null) {
+      logger.warn('Cannot replay the journal into a log. The broker retries; check the disk', {
+        log: this.logKey,
+        error,
+      })
+    } else if (this.misfit === 'gap') {
+      logger.error('A log lacks records that the journal does not have either. Without other replicas they are lost', {
+        directory,
+      })
+    } else if (this.misfit === 'diverged') {
+      logger.warn('A log was replaced by another history, so its journal entries are skipped. No action is needed', {
+        directory,
+      })
+    }
+  }
+
+  /** Skips a segment that retention has removed. The incarnation is checked in the same turn in which the file is opened. */
+  async #using(segment: number, use: (file: DiskFile, directory: string) => Promise<void>): Promise<void> {
+    if (this.error !== null) return
+    const { disk } = this.#options
+    try {
+      this.directory = directoryOfLog(this.logKey, this.#options)
+      const path = `${this.directory}/${fileName(segment, LOG_SUFFIX)}`
+      if (this.directory === null || !disk.exists(path)) return
+      const file = disk.open(path)
+      await use(file, this.directory).finally(() => file.close())
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+      this.error = error
+    }
+  }
 }

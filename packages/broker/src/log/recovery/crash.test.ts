@@ -188,12 +188,21 @@ async function live(model: Model, fixture: LogFixture): Promise<void> {
   }
 }
 
-/** Another log, which needs the journal for long. */
+/** Another log, which has failed and retains a file of the journal. */
 function useNeighbour(journal: Journal): void {
   const bytes = NEIGHBOUR_BATCH.length
-  const previous = { previousBytes: bytes, previousCrc: batchCrc(NEIGHBOUR_BATCH, 0) }
-  const range = { name: basename(NEIGHBOUR), segment: 0, position: bytes, bytes, ...previous }
-  void journal.append(range, [NEIGHBOUR_BATCH], () => Promise.reject(new Error('It has failed')))
+  const range = { segment: 0, position: bytes, bytes, previousBytes: bytes, previousCrc: batchCrc(NEIGHBOUR_BATCH, 0) }
+  const logKey = `${basename(NEIGHBOUR)}/id`
+  journal.enqueue({
+    isFlushed: false,
+    isOffline: true,
+    flush: async () => {},
+    groupEnded: () => {},
+    joinGroup: (group) => {
+      group?.add(Buffer.from(logKey), range, (into, at) => NEIGHBOUR_BATCH.copy(into, at))
+      return group && logKey
+    },
+  })
 }
 
 /** Some processes use no journal, and then only restore what the last one has left. */
@@ -211,9 +220,8 @@ function openJournal(
     random: model.random,
     directory: dirname(DIRECTORY),
     isOn: model.random.below(4) > 0,
-    isNeedless: model.cleanShutdown,
+    isStale: model.cleanShutdown,
     fileBytesMax: JOURNAL_FILE_BYTES_MAX,
-    ownSyncsMax: model.random.below(4) > 0 ? 0 : 1,
     rangeBytesMax: JOURNAL_RANGE_BYTES_MAX,
   })
 }
@@ -263,6 +271,7 @@ async function crashOnce(seed: number): Promise<void> {
   const fixture = new LogFixture({ settings: model.settings, random: seededRandom(`disk ${seed}`) })
   fixture.disk.makeDirectory(NEIGHBOUR)
   fixture.disk.replaceFile(NEIGHBOUR_SEGMENT, NEIGHBOUR_BATCH)
+  fixture.disk.replaceFile(`${NEIGHBOUR}/id.incarnation`, Buffer.alloc(0))
   fixture.disk.syncAll()
   for (let lives = 0; lives < 3; lives++) {
     fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((seed * (lives + 1)) % 150))

@@ -9,11 +9,9 @@
 import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
-import { fileName, LOG_SUFFIX } from '../files/file-names.ts'
+import { DAMAGED_SUFFIX, fileName, LOG_SUFFIX } from '../files/file-names.ts'
 import { findBatch, type Span } from '../segment/batch-search.ts'
 import type { Segment } from '../segment/segment.ts'
-
-export const DAMAGED_SUFFIX = '.damaged'
 
 const COPY_BYTES_MAX = 1024 * 1024
 

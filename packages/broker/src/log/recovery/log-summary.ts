@@ -11,7 +11,7 @@ import { fileName, LOG_SUFFIX } from '../files/file-names.ts'
 import type { SegmentSummary } from '../segment/segment.ts'
 import type { IndexesEnd } from '../segment/segment-indexes.ts'
 
-export interface LogSummary {
+export interface LogSummary extends JournalSummary {
   readonly logStartOffset: number
   readonly logEndOffset: number
   readonly leaderEpochs: {
@@ -24,13 +24,14 @@ export interface LogSummary {
   /** At least one; the last is the active one. */
   readonly segments: readonly SegmentSummary[]
   readonly activeIndexes: IndexesEnd
-  /** In the active segment. Null if it is not known: earlier versions, and logs without a journal, do not note it. */
-  readonly lastBatch?: LastBatch | null
 }
 
-export interface LastBatch {
-  readonly bytes: number
-  readonly crc: number
+/** What a log needs to use the journal from its first round on. Earlier releases, and logs without a journal, do not note it. */
+export interface JournalSummary {
+  /** In the active segment. */
+  readonly lastBatch?: { readonly bytes: number; readonly crc: number } | null
+  /** See ../files/incarnation-file.ts. */
+  readonly incarnation?: string | null
 }
 
 /** Times of the last change, in nanoseconds. Text, because a number has too few digits. */

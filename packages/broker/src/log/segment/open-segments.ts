@@ -46,6 +46,8 @@ export interface OpenableSegment {
   countedIndexBytes: number
   /** It cannot be unloaded now: its file is in use, or bytes are on their way to it. */
   readonly isBusy: boolean
+  /** It stays open while idle: the kernel may forget a failed write-back of a closed file, and its next fsync would succeed. */
+  readonly isInJournal?: boolean
   readonly indexMemoryBytes: number
   pin(): void
   unpin(): void
@@ -159,7 +161,7 @@ export class OpenSegments {
   }
 
   #unloadUnlessUsed(segment: OpenableSegment): void {
-    if (this.#open.has(segment) && !segment.recent && !segment.isBusy) segment.unload()
+    if (this.#open.has(segment) && !segment.recent && !segment.isBusy && !segment.isInJournal) segment.unload()
   }
 
   /**

@@ -62,6 +62,8 @@ export class Segment {
   writtenBytes = 0
   /** Written to since its last sync began. Only the log's writer uses this. */
   unsynced = false
+  /** It has batches that only the journal has durably, and no sync of its file has begun since. */
+  isInJournal = false
   /** Its size at the last recovery mark, and the monotonic time of that mark. */
   markedBytes = 0
   markedMs = 0

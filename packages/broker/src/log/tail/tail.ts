@@ -82,6 +82,18 @@ export class Tail implements BudgetedTail {
     return lease.bytes === 0 ? EMPTY_LEASE : lease
   }
 
+  /** Copies the last `bytes` of the log, without a lease. Returns false if the tail no longer has all of them. */
+  copyNewest(bytes: number, { into, at }: { readonly into: Buffer; readonly at: number }): boolean {
+    let left = bytes
+    for (let index = this.#chunks.length - 1; index >= 0 && left > 0; index--) {
+      const { buffer, usedBytes } = this.#chunks[index]!
+      const count = Math.min(left, usedBytes)
+      left -= count
+      buffer.copy(into, at + left, usedBytes - count, usedBytes)
+    }
+    return left === 0
+  }
+
   evictOldest(): boolean {
     const first = this.#chunks[0]
     if (first === undefined || first.writtenBytes < first.usedBytes) return false

@@ -102,10 +102,12 @@ test('a topic whose log could not be opened frees the journal when it is deleted
   for (let i = 0; i < 3; i++) one.disk.failNext({ operation: 'open', path, code: 'EIO' })
   await start()
   const { journal } = one.directories[0]!
-  assert.deepEqual([one.partitions.isOffline(idOf('T'), 0), journal?.stuckCount], [true, 1])
+  assert.deepEqual([one.partitions.isOffline(idOf('T'), 0), journal?.offlineCount], [true, 1])
   one.publish([])
   await one.time.settle()
-  assert.deepEqual([journal?.stuckCount, journal?.isEmpty], [0, true])
+  journal?.checkFiles()
+  await one.time.settle()
+  assert.deepEqual([journal?.offlineCount, journal?.isEmpty], [0, true])
 })
 
 test('a topic that is deleted before its log could be opened leaves no files', async () => {

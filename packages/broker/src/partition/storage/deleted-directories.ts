@@ -61,8 +61,6 @@ export class DeletedDirectories {
   }
 
   async #closeLogs(gone: readonly GoneDirectory[]): Promise<void> {
-    // A log that could not be opened may need the journal. Nobody needs its records any more.
-    for (const { directory, name, log } of gone) if (log === null) directory.journal?.settled(name)
     for (const { status, ...outcome } of await Promise.allSettled(gone.map(({ log }) => log?.abandon()))) {
       if (status === 'rejected')
         this.#options.logger.error(

@@ -17,26 +17,25 @@
  * | `*-offset-checkpoint`  | see log/checkpoint-file.ts                                          |
  *
  * Crash rule: a start removes the marker durably before it writes anything else, and a clean stop writes it last. So the
- * marker proves that every log was closed completely. `.ottla_logs` is removed with the marker, and written before it. A journal
- * beside the marker was left by a crash before that stop, of a version that knows no journal. It is removed first. Such a version
- * refuses the directory while there may be a journal: see meta-properties.ts.
+ * marker proves that every log was closed completely. `.ottla_logs` is removed with the marker, and written before it.
  */
 import { dirname, resolve } from 'node:path'
 import type { BlockingDisk, DirectoryLock, Disk } from '@ottla/base/disk/disk.ts'
 import { DiskError } from '@ottla/base/disk/disk.ts'
-import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
+import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import { type Random, randomUuid } from '@ottla/base/random.ts'
 import type { Uuid } from '@ottla/protocol/wire.ts'
 import { LogDirectoryCheckpoints } from '../../log/files/checkpoint-file.ts'
-import { JOURNAL_PREFIX, META_PROPERTIES_NAME } from '../../log/files/file-names.ts'
+import { META_PROPERTIES_NAME } from '../../log/files/file-names.ts'
 import type { Journal, JournalLimits, JournalOptions } from '../../log/journal/journal.ts'
+import { journalFilesIn } from '../../log/journal/journal-files.ts'
 import {
   LOG_SUMMARIES_NAME,
   type RememberedLog,
   readLogSummaries,
   writeLogSummaries,
 } from '../../log/recovery/log-summaries-file.ts'
-import { type MetaProperties, readMetaProperties, reservedProperties } from './meta-properties.ts'
+import { type MetaProperties, RESERVATION, readMetaProperties, reservedProperties } from './meta-properties.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'
 
 const LOCK = '.lock'
@@ -103,9 +102,9 @@ export class LogDirectory {
   #failure: DiskError | null = null
   #isIdentified = false
   #isGenerationNoted = false
-  /** See meta-properties.ts. */
-  #isReserved: boolean
-  /** A version that knows no journal was made to use the directory since the last one was written. */
+  /** See meta-properties.ts. Null if it is not known. */
+  #reservation: string | null
+  /** Journal files, if there are any, were left before an older release was made to use the directory. */
   readonly #isJournalStale: boolean
 
   private constructor(disk: BlockingDisk, path: string, options: LogDirectoryOptions & { lock: DirectoryLock }) {
@@ -117,11 +116,11 @@ export class LogDirectory {
     this.#idleDisk = disk
     this.#syncs = syncs
     this.#lock = lock
-    this.#isReserved = properties.isReserved
+    this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
     this.wasCleanlyStopped = disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
     this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
-    this.#isJournalStale = !this.wasCleanlyStopped && properties.nodeId !== undefined && !properties.isReserved
+    this.#isJournalStale = this.wasCleanlyStopped || (properties.nodeId !== undefined && properties.reservation === '')
     this.generation = generationIn(disk, path)
     this.checkpoints = new LogDirectoryCheckpoints({ disk, syncs }, path)
     if (this.wasCleanlyStopped) this.remembered = readLogSummaries(disk, path)
@@ -140,7 +139,7 @@ export class LogDirectory {
     }
   }
 
-  /** Null until `openJournal`, and if the logs sync their own files. */
+  /** Null until `openJournal`, and if the journal is off and was empty. */
   get journal(): Journal | null {
     return this.#journal
   }
@@ -215,49 +214,49 @@ export class LogDirectory {
   }
 
   /**
-   * Restores what a crash has left out of the logs, from the journal of the last process. Called before `beginUse`, and before any log is
-   * opened. With `isOn` the logs use a journal from now on. Rejects with DiskError.
+   * Replays the journal of the last process. Called before `beginUse`, and before any log is opened. With `isOn` the logs use a journal
+   * from now on. Rejects with DiskError.
    */
-  async openJournal(options: JournalChoice): Promise<void> {
-    const isThere = (): boolean => this.#disk.list(this.path).some(({ name }) => name.startsWith(JOURNAL_PREFIX))
-    if (!options.isOn && !isThere()) return this.#admitOlder()
+  async openJournal({ directories = [], ...options }: JournalChoice): Promise<void> {
+    const hasFiles = journalFilesIn(this.#disk, this.path).length > 0
+    if (!hasFiles && this.#reservation === RESERVATION && !this.wasCleanlyStopped) {
+      options.logger.warn(
+        'The journal of the log directory is missing. If it was removed after a power failure, partitions without other replicas may have lost records',
+        { directory: this.path },
+      )
+    }
+    if (!hasFiles) await unlessRejected(this.#reserve(false))
+    if (!options.isOn && !hasFiles) return
     const { Journal } = await import('../../log/journal/journal.ts')
-    const { directories = [], ...choice } = options
-    const journal = await Journal.open({
-      ...choice,
+    this.#journal = await Journal.open({
+      ...options,
       otherDirectories: directories.filter((one) => one !== this).map(({ path }) => path),
       disk: this.#disk,
       syncs: this.#syncs,
       directory: this.path,
-      isNeedless: this.wasCleanlyStopped,
       isStale: this.#isJournalStale,
-      reserve: () => this.#reserve(true),
+      reserve: (isReserved) => this.#reserve(isReserved),
     })
-    this.#journal = options.isOn || !journal.isEmpty ? journal : null
-    if (this.#journal === null) await this.#admitOlder()
   }
 
-  /** No journal is needed. If the disk does not take it, the next clean stop tries again. */
-  async #admitOlder(): Promise<void> {
-    await unlessRejected(this.#reserve(false))
-  }
-
-  /** Whether only versions that know the journal can use the directory: see meta-properties.ts. Rejects with DiskError. */
+  /** See meta-properties.ts. Rejects with DiskError. */
   async #reserve(isReserved: boolean): Promise<void> {
-    if (isReserved === this.#isReserved) return
+    const reservation = isReserved ? RESERVATION : ''
+    if (reservation === this.#reservation) return
     const properties = readMetaProperties(this.#disk, this.path)
     if (properties.nodeId === undefined) return
-    const path = `${this.path}/${META_PROPERTIES_NAME}`
-    await this.#syncs.replaceFile(path, reservedProperties(properties, isReserved))
-    this.#isReserved = isReserved
+    // If the replacement fails, the file has either text.
+    this.#reservation = null
+    // In a queue of its own: producers wait for the journal's first file, and thousands of fsyncs may be queued.
+    const syncs = new SyncQueue(this.#disk)
+    await syncs.replaceFile(`${this.path}/${META_PROPERTIES_NAME}`, reservedProperties(properties, reservation))
+    this.#reservation = reservation
   }
 
   /** Called when all logs are closed. Resolves to true if the next start needs no journal. */
   async closeJournal(): Promise<boolean> {
-    if (this.#journal === null) return true
-    await unlessRejected(this.#journal.close())
-    if (this.#journal.isEmpty) await this.#admitOlder()
-    return this.#journal.isEmpty
+    await this.#journal?.close()
+    return this.#journal?.isEmpty ?? true
   }
 
   /** Removes the marker of the clean stop: see the crash rule. */

@@ -1,6 +1,7 @@
 /** Versions that know no journal, and Apache Kafka, do not use a log directory that may need its journal. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
 import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
@@ -26,7 +27,7 @@ class World {
     const directory = LogDirectory.open(disk, '/data', { random, syncs: new SyncQueue(disk) })
     directory.checkOwner(OWNER)
     directory.identify(OWNER)
-    await directory.openJournal({ isOn, ownSyncsMax: 0, random, clock: timers, timers, logger })
+    await directory.openJournal({ isOn, random, clock: timers, timers, logger })
     directory.beginUse()
     return directory
   }
@@ -35,10 +36,22 @@ class World {
   async append({ journal }: LogDirectory): Promise<void> {
     this.disk.makeDirectory('/data/t-0')
     this.disk.replaceFile(SEGMENT, BATCH)
+    this.disk.replaceFile('/data/t-0/id.incarnation', Buffer.alloc(0))
     this.disk.syncAll()
-    const previous = { previousBytes: BATCH.length, previousCrc: batchCrc(BATCH, 0) }
-    const range = { name: 't-0', segment: 0, position: BATCH.length, bytes: BATCH.length, ...previous }
-    assert.equal(await journal!.append(range, [BATCH], async () => journal!.settled('t-0')), true)
+    const bytes = BATCH.length
+    const range = { segment: 0, position: bytes, bytes, previousBytes: bytes, previousCrc: batchCrc(BATCH, 0) }
+    const ended = deferred<boolean>()
+    journal!.enqueue({
+      isFlushed: false,
+      isOffline: false,
+      flush: async () => {},
+      groupEnded: ended.resolve,
+      joinGroup: (group) => {
+        group!.add(Buffer.from('t-0/id'), range, (into, at) => BATCH.copy(into, at))
+        return 't-0/id'
+      },
+    })
+    assert.equal(await this.time.until(ended.promise), true)
   }
 
   get nodeId(): string {
@@ -56,11 +69,12 @@ test('a directory has another node id for older versions from the first journale
   const plain = world.disk.readFile(META).toString()
   assert.equal(world.nodeId, '7')
   await world.append(first)
-  assert.match(world.nodeId, /^7 \(first start the newer version of Ottla again/)
+  assert.match(world.nodeId, /^7 \(has a journal: first start the newer version of Ottla again/)
   world.disk.crash()
   const second = await world.start()
   assert.equal(world.disk.readFile(SEGMENT).length, 2 * BATCH.length)
-  assert.match(world.nodeId, /^7 \(/, 'it may crash again')
+  await world.append(second)
+  assert.match(world.nodeId, /^7 \(/)
   assert.equal(second.nodeId, 7)
   assert.equal(await second.closeJournal(), true)
   assert.equal(world.disk.readFile(META).toString(), plain)
@@ -70,19 +84,39 @@ test('a start without a journal restores the last one, and admits older versions
   const world = new World()
   await world.append(await world.start())
   world.disk.crash()
-  const { journal } = await world.start({ isOn: false })
-  assert.deepEqual([journal, world.nodeId, world.files], [null, '7', []])
+  await world.start({ isOn: false })
+  assert.deepEqual([world.nodeId, world.files], ['7', []])
   assert.equal(world.disk.readFile(SEGMENT).length, 2 * BATCH.length)
 })
 
-test('a journal is put aside if an older version was made to use the logs since', async () => {
+for (const how of ['crash', 'clean shutdown']) {
+  test(`a journal is set aside if an older release was made to use the logs since, until its ${how}`, async () => {
+    const world = new World()
+    await world.append(await world.start())
+    world.disk.crash()
+    world.disk.replaceFile(META, Buffer.from(world.disk.readFile(META).toString().replace(/ \(.*/, '')))
+    if (how === 'clean shutdown') world.disk.replaceFile('/data/.kafka_cleanshutdown', Buffer.alloc(0))
+    await world.start()
+    assert.equal(world.disk.readFile(SEGMENT).length, BATCH.length)
+    assert.deepEqual(world.files, ['.ottla_journal_#.damaged'])
+    assert.match(world.logger.lines[0]!.message, /^An older release has used the log directory/)
+  })
+}
+
+test('a journal with the reservation of an earlier release is replayed', async () => {
   const world = new World()
   await world.append(await world.start())
   world.disk.crash()
-  const forced = world.disk.readFile(META).toString().replace(/ \(.*/, '')
-  world.disk.replaceFile(META, Buffer.from(forced))
+  world.disk.replaceFile(META, Buffer.from(world.disk.readFile(META).toString().replace('has a journal: ', '')))
   await world.start()
-  assert.equal(world.disk.readFile(SEGMENT).length, BATCH.length)
-  assert.deepEqual(world.files, ['.ottla_journal_#.damaged'])
-  assert.match(world.logger.lines[0]!.message, /^An older version has used the log directory/)
+  assert.deepEqual([world.disk.readFile(SEGMENT).length, world.nodeId], [2 * BATCH.length, '7'])
+})
+
+test('a missing journal is logged', async () => {
+  const world = new World()
+  await world.append(await world.start())
+  world.disk.crash()
+  world.disk.remove(`/data/${world.disk.list('/data').find(({ name }) => name.includes('journal'))!.name}`)
+  await world.start()
+  assert.match(world.logger.lines[0]!.message, /^The journal of the log directory is missing/)
 })

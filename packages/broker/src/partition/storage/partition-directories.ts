@@ -19,13 +19,13 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import { type Random, randomUuid } from '@ottla/base/random.ts'
 import type { OffsetCheckpoint } from '../../log/files/checkpoint-file.ts'
 import type { DelayedRemovals } from '../../log/files/delayed-removals.ts'
+import { DAMAGED_SUFFIX } from '../../log/files/file-names.ts'
 import {
   PARTITION_METADATA_NAME,
   PartitionMetadataError,
   readPartitionMetadata,
 } from '../../log/files/partition-metadata.ts'
 import type { Log } from '../../log/log.ts'
-import { DAMAGED_SUFFIX } from '../../log/recovery/damaged-files.ts'
 import { isSameStamp, type LogSummary, stampOf } from '../../log/recovery/log-summary.ts'
 import { DeletedDirectories, type GoneDirectory } from './deleted-directories.ts'
 import type { LogDirectory } from './log-directories.ts'
@@ -172,9 +172,9 @@ export class PartitionDirectories {
       await holder.syncNames()
     }
     const others = directories.filter((one) => one !== own)
-    // After a crash, a journal also restores logs that are in another log directory now.
-    await Promise.all(others.map(({ journal }) => journal && unlessRejected(journal.forget(name))))
     if (own !== undefined) {
+      // The journal of the log directory that it was moved from may still have to replay it.
+      await Promise.all(others.map(({ journal }) => journal?.restore(`${own.path}/${name}`)))
       // Somebody has moved the log here. If it is moved back, the old checkpoints do not hold any more.
       const left = others.filter((one) => knows(one, partition))
       await Promise.all(left.map((one) => unlessRejected(forget(one, partition))))

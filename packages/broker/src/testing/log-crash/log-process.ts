@@ -61,6 +61,8 @@ export class LogMachine {
   readonly lie: Lie | null
   /** Whether the logs use one. */
   readonly hasJournal: boolean
+  /** Draws no key or incarnation twice. */
+  readonly journalRandom = seededRandom('keys')
   readonly checkpointIntervalMs: number
   time = new FakeTime({ wallMs: WALL_MS })
   #renewals = 0
@@ -204,10 +206,9 @@ export class LogProcess {
         directories,
         fileBytesMax: JOURNAL_FILE_BYTES_MAX,
         fileMsMax: 0,
-        ownSyncsMax: 0,
       }
       await this.until(
-        directory.openJournal({ ...journal, random: seededRandom('keys'), clock: time, timers: time, logger }),
+        directory.openJournal({ ...journal, random: machine.journalRandom, clock: time, timers: time, logger }),
       )
       directory.beginUse()
     }

@@ -8,6 +8,7 @@ import { type Random, seededRandom } from '@ottla/base/random.ts'
 import { batchesIn, batchLastOffset, batchMaxTimestamp, batchSize } from '@ottla/protocol/records/batch.ts'
 import { readInt64 } from '@ottla/protocol/records/int64.ts'
 import {
+  DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   fileName,
   LOG_SUFFIX,
@@ -16,7 +17,6 @@ import {
   SNAPSHOT_SUFFIX,
   TIME_INDEX_SUFFIX,
 } from '../../log/files/file-names.ts'
-import { DAMAGED_SUFFIX } from '../../log/recovery/damaged-files.ts'
 import { MARK_NAME } from '../../log/recovery/recovery-mark.ts'
 import { OFFSET_ENTRY_BYTES } from '../../log/segment/offset-index.ts'
 import { TIME_ENTRY_BYTES } from '../../log/segment/time-index.ts'
@@ -148,6 +148,7 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
       // It tells which of two copies of the partition is the newer one (partition-directories.ts).
       name.startsWith('.ottla_created_after_') ||
       name.endsWith(DAMAGED_SUFFIX) ||
+      name.endsWith('.incarnation') ||
       (mayDelete && name.endsWith(DELETED_SUFFIX)) ||
       offsetInName(name, LOG_SUFFIX) !== null ||
       offsetInName(name, SNAPSHOT_SUFFIX) !== null ||

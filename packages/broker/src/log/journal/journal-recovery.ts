@@ -1,0 +1,106 @@
+/**
+ * Owns when a journal is replayed: for all logs after a crash, and for a log that has failed before it is opened again. Until its replay
+ * has succeeded, a log stays offline and its files of the journal stay. While a file cannot be read, that is every log of the directory.
+ */
+import { basename, dirname } from 'node:path'
+import { DiskError } from '@ottla/base/disk/disk.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import { fileNamesIn } from '../files/file-names.ts'
+import { incarnationsIn } from '../files/incarnation-file.ts'
+import type { JournalFiles, JournalFilesOptions } from './journal-files.ts'
+import { logKeyOf } from './journal-format.ts'
+
+/** The pause after a failed replay. Thousands of offline logs may ask for the next one. */
+const RETRY_BACKOFF_MS = 400
+
+export interface JournalRecoveryOptions extends JournalFilesOptions {
+  readonly clock: Clock
+}
+
+export class JournalRecovery {
+  /** Whether the files of the last process were read. */
+  isRead = false
+  /** The number of the group after their last one. */
+  nextGroup = 0
+  readonly #files: JournalFiles
+  readonly #options: JournalRecoveryOptions
+  /** By the directory of each log that was replayed and not opened since: its last segment, which is durable as it is. */
+  readonly #durableSegments = new Map<string, number>()
+  #replaying: Promise<void> | null = null
+  #failure: { readonly error: DiskError; readonly atMs: number } | null = null
+
+  constructor(files: JournalFiles, options: JournalRecoveryOptions) {
+    this.#files = files
+    this.#options = options
+  }
+
+  /** Callers share a replay. It does not reject: `restore` reports its failure. */
+  replay(): Promise<void> {
+    this.#replaying ??= this.#replay().finally(() => {
+      this.#replaying = null
+    })
+    return this.#replaying
+  }
+
+  /** Resolves when no replay is in progress. */
+  async idle(): Promise<void> {
+    await this.#replaying
+  }
+
+  /** As `Journal.restore`. */
+  async restore(directory: string): Promise<number | null> {
+    const { clock } = this.#options
+    // A replay in progress may have begun before the log failed.
+    if (this.#needsReplay(directory)) await this.#replaying
+    const mayRetry = this.#failure === null || clock.monotonicMs() - this.#failure.atMs >= RETRY_BACKOFF_MS
+    if (mayRetry && this.#needsReplay(directory)) await this.replay()
+    if (this.#needsReplay(directory)) {
+      const { message = 'its replay is pending', code = 'EIO' } = this.#failure?.error ?? {}
+      throw new DiskError(`Cannot open "${directory}" until the journal is replayed: ${message}`, code)
+    }
+    const segment = this.#durableSegments.get(directory) ?? null
+    this.#durableSegments.delete(directory)
+    return segment
+  }
+
+  #needsReplay(directory: string): boolean {
+    const { disk } = this.#options
+    if (!this.isRead) return dirname(directory) === this.#options.directory
+    if (this.#files.all.length === 0 || !disk.exists(directory)) return false
+    const incarnations = incarnationsIn(fileNamesIn(disk, directory))
+    return incarnations.some((id) => this.#files.isOffline(logKeyOf(basename(directory), id)))
+  }
+
+  async #replay(): Promise<void> {
+    const { clock, logger, directory } = this.#options
+    try {
+      const error = await this.#replayFiles()
+      this.#failure = error && { error, atMs: clock.monotonicMs() }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+      this.#failure = { error, atMs: clock.monotonicMs() }
+      logger.error(
+        'Cannot replay the journal. Its files are kept, and the partitions that need them stay offline. The broker retries; check the disk',
+        { directory, error },
+      )
+    }
+  }
+
+  /** Returns the error of a log that could not be written. Rejects with DiskError. */
+  async #replayFiles(): Promise<DiskError | null> {
+    const logKeys = this.isRead ? this.#files.offlineKeys : null
+    const files = this.#files.all.filter(({ logs }) => logKeys === null || logs.keys().some((key) => logKeys.has(key)))
+    const { replay } = await import('./replay.ts')
+    const { logs, nextGroup } = await replay(files, { ...this.#options, logKeys })
+    for (const { directory, segments, error, misfit } of logs) {
+      const isDurable = directory !== null && error === null && misfit === null && segments.size > 0
+      if (isDurable) this.#durableSegments.set(directory, Math.max(...segments))
+    }
+    if (!this.isRead) {
+      await this.#files.removeUnneeded(files)
+      this.nextGroup = nextGroup
+      this.isRead = true
+    }
+    return logs.find(({ error }) => error !== null)?.error ?? null
+  }
+}

@@ -1,0 +1,97 @@
+/** Planted bugs of the journal and of log recovery. See bugs.ts. */
+import type { PlantedBug } from './bugs.ts'
+
+const JOURNAL = 'broker/src/log/journal/journal.ts'
+const JOURNAL_FILES = 'broker/src/log/journal/journal-files.ts'
+const LOG_WRITER = 'broker/src/log/log-writer.ts'
+const MODEL = 'packages/broker/src/log/journal/model.test.ts'
+const LOAD = 'packages/broker/src/log/journal/load.test.ts'
+
+export const JOURNAL_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'unreadable-journal-is-empty',
+    focus: MODEL,
+    what: 'A journal file that cannot be read is taken for empty, and removed',
+    edits: [
+      {
+        file: 'broker/src/log/journal/journal-reading.ts',
+        from: 'await file.read(buffer, position))',
+        to: 'await file.read(buffer, position).catch(() => 0))',
+      },
+    ],
+  },
+  {
+    name: 'journal-removed-before-flush',
+    focus: MODEL,
+    what: 'A checkpoint removes a journal file although a log that needs it is offline',
+    edits: [{ file: JOURNAL, from: 'if (log?.isOffline === false) for', to: 'for' }],
+  },
+  {
+    name: 'truncated-batch-replayed',
+    focus: MODEL,
+    what: 'A log keeps its incarnation through a truncation, and a replay brings back the removed batches',
+    edits: [{ file: LOG_WRITER, from: 'this.#options.disk.remove(incarnationFile)', to: '' }],
+  },
+  {
+    name: 'full-journal-falls-back',
+    focus: LOAD,
+    what: 'When the journal is full, every log queues an fsync of its own file',
+    edits: [
+      { file: JOURNAL, from: ' || this.#mustWait()) return', to: ') return' },
+      {
+        file: JOURNAL,
+        from: "buggify('journal.append-refused') ?",
+        to: "buggify('journal.append-refused') || this.#mustWait() ?",
+      },
+    ],
+  },
+  {
+    name: 'journal-round-waits-for-flush',
+    focus: LOAD,
+    what: 'A log takes no journal round while its flush waits in the queue of fsyncs',
+    edits: [
+      {
+        file: LOG_WRITER,
+        from: 'this.journaling === null || this.#isSettlingDue',
+        to: 'this.journaling === null || this.#flushing !== null || this.#isSettlingDue',
+      },
+    ],
+  },
+  {
+    name: 'reader-switches-journal-off',
+    focus: LOAD,
+    what: 'A log uses the journal only if the tail can lend its memory, which stalled readers prevent',
+    edits: [
+      {
+        file: 'broker/src/log/journaled-rounds.ts',
+        from: '&& this.#incarnation !== null\n',
+        to: `&& this.#incarnation !== null && this.#tail.startOffset < Infinity && ((lease) => (lease?.release(), lease !== null))(
+          this.#tail.read({ offset: this.#tail.startOffset, maxOffset: Infinity, maxBytes: 1e9, minOneBatch: true }))\n`,
+      },
+    ],
+  },
+  {
+    name: 'journal-stays-off',
+    focus: LOAD,
+    what: 'After one error the journal takes no batches until the next start',
+    edits: [{ file: JOURNAL, from: 'this.failures.add()', to: 'this.#retryMs = Infinity' }],
+  },
+  {
+    name: 'deleted-log-retains-journal',
+    focus: LOAD,
+    what: 'A journal file stays for an offline log whose directory is gone',
+    edits: [{ file: JOURNAL_FILES, from: ' && directoryOfLog(logKey, this.#options) !== null) break', to: ') break' }],
+  },
+  {
+    name: 'segment-closed-before-flush',
+    focus: LOAD,
+    what: 'An idle segment is closed while only the journal has its batches durably',
+    edits: [{ file: 'broker/src/log/segment/open-segments.ts', from: ' && !segment.isInJournal', to: '' }],
+  },
+  {
+    name: 'files-readable-by-all',
+    focus: 'packages/base/src/disk/private-files.test.ts',
+    what: 'Other users of the machine can read the journal',
+    edits: [{ file: 'base/src/disk/node-disk.ts', from: 'const PRIVATE = 0o600', to: 'const PRIVATE = 0o644' }],
+  },
+]
