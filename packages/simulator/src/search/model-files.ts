@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { REPOSITORY_ROOT } from '@ottla/base/seeds.ts'
 
-const IMPORTS_SEEDS = /from '(@ottla\/base|\.)\/(seeds|fast-check)\.ts'/
+const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/(seeds|fast-check)\.ts'/
 /** They test the seeds themselves, or run scenarios that the search runs directly. */
 const EXCLUDED = ['packages/base/src/seeds.test.ts', 'packages/simulator/**']
 
