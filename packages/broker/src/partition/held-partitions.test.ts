@@ -106,6 +106,17 @@ test('a leader that is elected during its truncation moves the log start to no o
   assert.deepEqual([one.find('T').logStartOffset, one.find('T').logEndOffset], [0, 9])
 })
 
+test('a replica that is elected during a truncation does not commit the records that it is removing', async () => {
+  const { one, partition } = await follower({ highWatermark: 4 })
+  one.disk.holdSyncs()
+  const cutting = partition.followerRole.truncateToShared({ epoch: 0, endOffset: 4 })
+  one.publish([{ id: 'T', replicas: [1], leaderEpoch: 1 }])
+  assert.equal(partition.highWatermark, 4)
+  one.disk.releaseSyncs()
+  await one.until(cutting)
+  assert.deepEqual([partition.highWatermark, partition.logEndOffset], [4, 4])
+})
+
 test('after a truncation inside a batch, nothing counts as durable behind the new end', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
   await one.until(one.partitions.health.checkpoint())

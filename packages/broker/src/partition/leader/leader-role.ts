@@ -443,7 +443,8 @@ export class LeaderRole {
    * and `lookAgainLater`, for a follower that was waited for and may have died.
    */
   readonly advance = (): void => {
-    if (this.#isOver) return
+    // A truncation that this replica began as a follower may still remove records. The term begins again after it.
+    if (this.#isOver || this.#log.changes.isTruncating) return
     const term = this.#term
     if (!term.isAlone) {
       this.#fetches.wakeFollowers()
