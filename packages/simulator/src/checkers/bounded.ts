@@ -13,6 +13,8 @@ export interface Bounds {
   readonly startOffset: number
   /** The broker has confirmed that records below this offset were deleted. */
   readonly deletedTo: number
+  /** The highest log start offset that a leader had. A later leader may lack a deletion that was not confirmed. Default: 0. */
+  readonly highestStart?: number
 }
 
 export function checkBounded(
@@ -20,13 +22,13 @@ export function checkBounded(
   bounds: Bounds,
   known: { sent: readonly Sent[]; readings: readonly Reading[] },
 ): string[] {
-  const { startOffset, deletedTo } = bounds
+  const { startOffset, deletedTo, highestStart = 0 } = bounds
   const told = deletedTo > startOffset ? [`deletion undone: it begins at ${startOffset}, ${deletedTo} was said`] : []
   const left = log.records.filter(({ offset }) => offset >= startOffset)
   const sent = known.sent.filter(isAt(log))
   const read = known.readings
     .filter(isAt(log))
-    .flatMap((reading) => misread({ ...log, records: left }, startOffset, reading))
+    .flatMap((reading) => misread({ ...log, records: left }, Math.max(startOffset, highestStart), reading))
   return [...told, ...misplaced(left, startOffset, sent), ...read].map((text) => `${text} (${nameOf(log)})`)
 }
 

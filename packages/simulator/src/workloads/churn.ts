@@ -40,6 +40,7 @@ export class Churn implements Workload {
   readonly #startOffsets = new Map<number, number>()
   /** The cluster has confirmed that the records below this offset are deleted. */
   #deletedTo = 0
+  #highestStart = 0
   #isChanging = true
   #undone: string | null = null
 
@@ -61,6 +62,7 @@ export class Churn implements Workload {
   look(): void {
     const { place, startOffset } = this.#options
     const start = startOffset()
+    this.#highestStart = Math.max(this.#highestStart, start ?? 0)
     if (start === null || start >= this.#deletedTo) return
     this.#undone ??= `deletion undone: ${nameOf(place)} starts at ${start} again, after ${this.#deletedTo}`
   }
@@ -71,7 +73,7 @@ export class Churn implements Workload {
       const { log, wrong } = logOn(cluster, id, place)
       // Retention may have deleted more between the end of the run and the shutdown of the broker.
       const startOffset = Math.max(this.#startOffsets.get(id) ?? 0, log.records[0]?.offset ?? 0)
-      const bounds = { startOffset, deletedTo: this.#deletedTo }
+      const bounds = { startOffset, deletedTo: this.#deletedTo, highestStart: this.#highestStart }
       return [...wrong, ...checkBounded(log, bounds, traffic).map((text) => `${text} on ${id}`)]
     })
     return [...(this.#undone === null ? [] : [this.#undone]), ...replicas]
