@@ -441,6 +441,13 @@ test('a follower begins anew if it is out of sync and may miss deletions that ar
   }
 })
 
+test('a replica in doubt that has all committed records does not copy the log again, because it may be elected', async () => {
+  const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
+  partition.removedDeletions.removedBelow(50)
+  const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, removedDeletionsEnd: 10 }
+  assert.ok(!partition.hasRemovedDeletionsOf(2, position))
+})
+
 test('a partition is offline if its new log has failed before the partition was there', async () => {
   const parts = new LogFixture({ syncMs: () => 1 })
   parts.disk.failNext({ operation: 'syncDirectory', path: DIRECTORY, code: 'EIO' })

@@ -385,7 +385,9 @@ export class Partition implements FollowedPartition, TieredPartition {
    * they may be elected at any time.
    */
   hasRemovedDeletionsOf(replicaId: number, follower: FetchPosition): boolean {
-    const { isr, elr = [] } = this.#image
+    const { isr, elr = [], lastKnownElr = [] } = this.#image
+    // The same holds for a replica in doubt that has lost nothing.
+    if (lastKnownElr.includes(replicaId) && follower.fetchOffset >= this.highWatermark) return false
     return !isr.includes(replicaId) && !elr.includes(replicaId) && this.removedDeletions.areMissedBy(follower)
   }
 

@@ -128,7 +128,9 @@ test('while there are eligible leader replicas nothing is committed, even if thi
   const leader = term([1])
   leader.update({ ...set([1], 1), elr: [2] }, 0)
   assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [true, -1])
-  leader.update(set([1], 2), 0)
+  leader.update({ ...set([1], 2), lastKnownElr: [2] }, 0)
+  assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [true, -1])
+  leader.update(set([1], 3), 0)
   assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [false, 100])
 })
 
@@ -277,7 +279,9 @@ test('the low watermark is the lowest log start of all replicas that are live or
   assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 is in sync')
   leader.update({ ...set([1, 2], 1), elr: [3] }, 0)
   assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 can be elected when it is back')
-  leader.update(set([1, 2], 2), 0)
+  leader.update({ ...set([1, 2], 2), lastKnownElr: [3] }, 0)
+  assert.equal(leader.lowWatermark(50, without3), 30, 'also if it is in doubt')
+  leader.update(set([1, 2], 3), 0)
   assert.equal(leader.lowWatermark(50, without3), 40)
 })
 

@@ -61,6 +61,8 @@ export interface ReplicaSet {
   readonly isr: readonly number[]
   /** Eligible leader replicas; missing if there are none. */
   readonly elr?: readonly number[]
+  /** Replicas in doubt, which can be elected too; missing if there are none. */
+  readonly lastKnownElr?: readonly number[]
   /** Members of `replicas` that a reassignment adds; missing if there are none. */
   readonly addingReplicas?: readonly number[]
   readonly partitionEpoch: number
@@ -168,13 +170,13 @@ export class LeaderTerm {
   }
 
   /**
-   * Whether `acks=all` is refused. This is also so while there are eligible leader replicas: they may be elected because
+   * Whether `acks=all` is refused. This is also so while there are candidates outside the ISR: they may be elected because
    * nothing is committed without them. The controller's `min.insync.replicas` can differ from this broker's while an
    * operator changes it broker by broker.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
-    const { isr, elr = [] } = this.#set
-    return elr.length > 0 || isr.length < requiredInSync(this.#set, minInSyncReplicas)
+    const { isr, elr = [], lastKnownElr = [] } = this.#set
+    return elr.length > 0 || lastKnownElr.length > 0 || isr.length < requiredInSync(this.#set, minInSyncReplicas)
   }
 
   /** Takes over the newest partition state from the controller. This settles a proposal that was based on an older state. */
@@ -233,8 +235,8 @@ export class LeaderTerm {
 
   /** The replicas that the controller could elect, also by the state that it has not told yet. */
   get #possibleLeaders(): readonly number[] {
-    const { isr, elr = [] } = this.#set
-    return [...isr, ...elr, ...(this.#proposal?.isr.map(({ id }) => id) ?? [])]
+    const { isr, elr = [], lastKnownElr = [] } = this.#set
+    return [...isr, ...elr, ...lastKnownElr, ...(this.#proposal?.isr.map(({ id }) => id) ?? [])]
   }
 
   #hasAskedSince(id: number, ms: number): boolean {
@@ -308,11 +310,10 @@ export class LeaderTerm {
    * back. −1 if one of these has not fetched in this term.
    */
   lowWatermark(ownStartOffset: number, brokers: KnownBrokers): number {
-    const { isr, elr = [] } = this.#set
-    const proposed = this.#proposal?.isr.map(({ id }) => id) ?? []
+    const possibleLeaders = this.#possibleLeaders
     let start = ownStartOffset
     for (const [id, { logStartOffset }] of this.#followers) {
-      const mayLead = isr.includes(id) || elr.includes(id) || proposed.includes(id)
+      const mayLead = possibleLeaders.includes(id)
       if (mayLead || brokers.eligibleEpoch(id) !== null) start = Math.min(start, logStartOffset)
     }
     return start
