@@ -40,7 +40,7 @@ export const CORE_PROBES = {
     'journal.append-refused',
     'coordinator.not-coordinator',
     'transaction.marker-response-lost',
-    'transaction.repeated-marker-rejected',
+    'transaction.marker-rejected',
   ],
   knobs: {
     'cleaner.image-age-ms': [0, 2_000],

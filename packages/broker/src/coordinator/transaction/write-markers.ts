@@ -2,6 +2,7 @@
  * Answers WriteTxnMarkers from coordinators: writes markers into partitions that this broker leads. For a partition of
  * `__consumer_offsets` the group coordinator appends the marker, and the offsets of the transaction count from then on.
  */
+import { assert } from '@ottla/base/assert.ts'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
@@ -27,14 +28,8 @@ export async function markPartitions(parts: MarkingParts, { markers }: MarkersRe
       name,
       partitions: partitionIndexes.map((partitionIndex) => {
         const row = { partitionIndex, errorCode: 0, hasNextBegun: false }
-        const partition = partitionAt(parts, { topic: name, index: partitionIndex })
-        const isNextOpen = partition?.transactions.isNextOpen(marker) === true
-        const marked = mark(parts, partition, marker).catch((thrown: unknown) => {
-          const error = forCoordinator(thrown)
-          row.errorCode = errorCode(error)
-          row.hasNextBegun = isNextOpen && error === 'INVALID_PRODUCER_EPOCH'
-        })
-        waiting.push(marked)
+        const answered = answerAt(parts, { topic: name, index: partitionIndex }, marker)
+        waiting.push(answered.then((answer) => Object.assign(row, answer)))
         return row
       }),
     }))
@@ -44,21 +39,25 @@ export async function markPartitions(parts: MarkingParts, { markers }: MarkersRe
   return { markers: rows }
 }
 
-function partitionAt({ image, partitions }: MarkingParts, { topic, index }: PartitionPlace): Partition | undefined {
-  const topicId = image().topicsByName.get(topic)?.id
-  return topicId === undefined ? undefined : partitions.find(topicId, index)
+async function answerAt(parts: MarkingParts, { topic, index }: PartitionPlace, marker: TransactionMarker) {
+  const topicId = parts.image().topicsByName.get(topic)?.id
+  const partition = topicId === undefined ? undefined : parts.partitions.find(topicId, index)
+  if (partition === undefined) return { errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
+  const isNextOpen = partition.transactions.isNextOpen(marker)
+  const marked = mark(parts, partition, marker)
+  // A mirror has no transactions of this cluster.
+  const endOffset = partition.rules.isMirror ? 0 : partition.logEndOffset
+  const error = await marked.then(() => 'NONE' as const, forCoordinator)
+  const isFinal = error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
+  assert(!isFinal || partition.highWatermark >= endOffset, 'A final response to a marker comes from committed state')
+  return { errorCode: errorCode(error), hasNextBegun: isFinal && isNextOpen }
 }
 
 /**
  * Resolves when the marker is committed. The coordinator does not retry after INVALID_PRODUCER_EPOCH either, so that error waits until the
  * state that causes it is committed. The group coordinator does so for all its responses.
  */
-async function mark(
-  { groups }: MarkingParts,
-  partition: Partition | undefined,
-  asked: TransactionMarker,
-): Promise<unknown> {
-  if (partition === undefined) throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')
+async function mark({ groups }: MarkingParts, partition: Partition, asked: TransactionMarker): Promise<unknown> {
   const marker = partition.transactions.marking(asked)
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
   const result = partition.transactions.end(marker, -1)

@@ -359,7 +359,7 @@ export class LeaderRole {
     if (this.#rules.isMirror)
       return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1, whenSafe: null }
     if (acks === -1 && this.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
-    const refusal = unlessFailing(() => markerError(log.producers, marker, this.#cluster))
+    const refusal = unlessFailing(() => markerError(log.producers, marker))
     if (refusal === null) return refuse('KAFKA_STORAGE_ERROR')
     if (refusal !== 'none') return refuse(refusal)
     const { producerId, epoch: producerEpoch, coordinatorEpoch, outcome } = marker
@@ -380,6 +380,11 @@ export class LeaderRole {
     const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs }
     const whenSafe = this.#whenSafe(request, baseOffset)
     if (marker.replacesLost === true) this.#onLostMarker(producerId)
+    // As if this were a retry, and a newer epoch had followed its first copy.
+    if (acks === -1 && this.#cluster.probes?.buggify('transaction.marker-rejected')) {
+      whenSafe?.catch(() => {})
+      return refuse('INVALID_PRODUCER_EPOCH')
+    }
     return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe }
   }
 
@@ -595,14 +600,10 @@ export function forgottenTransaction(
 function markerError(
   producers: ProducerStates,
   { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,
-  { probes }: WithProbes,
 ): 'none' | 'INVALID_PRODUCER_EPOCH' | 'TRANSACTION_COORDINATOR_FENCED' {
   const known = producers.epochsOf(producerId)
   // A marker that was written already, and whose answer was lost, is written again: it ends nothing.
-  const isRepeated =
-    epoch === known.epoch &&
-    !producers.isInTransaction(producerId) &&
-    !probes?.buggify('transaction.repeated-marker-rejected')
+  const isRepeated = epoch === known.epoch && !producers.isInTransaction(producerId)
   const isOld = version >= 2 ? epoch <= known.epoch && !isRepeated : epoch < known.epoch
   if (isOld || epoch < 0) return 'INVALID_PRODUCER_EPOCH'
   return coordinatorEpoch < known.coordinatorEpoch ? 'TRANSACTION_COORDINATOR_FENCED' : 'none'
