@@ -45,8 +45,8 @@ export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions
   readonly topicConfigs?: { readonly [name: string]: string }
 }
 
-/** More than enough for coordinators to store the outcome of the last transactions. */
-const STORED_MS = 1_000
+/** More than enough for coordinators to send the last markers again, and to store that their transactions are complete. */
+const STORED_MS = 2_500
 /** More than enough for sessions to expire, producers to time out and followers to catch up. */
 const REST_MS_MAX = 60_000
 const STEP_MS = 20

@@ -46,6 +46,6 @@ export const CORE_PROBES = {
     'cleaner.image-age-ms': [0, 2_000],
     'cleaner.kept-for-absent-ms': [0, 2_000],
     'transaction.stored-after-ms': [1, 50, 900],
-    'transaction.prepared-again-ms': [200, 1_000],
+    'transaction.prepared-again-ms': [20, 200],
   },
 } as const

@@ -107,17 +107,27 @@ export class AwayPartition implements Workload {
     log(`broker ${away} stops before a transaction is committed that has a partition there`)
     await stop(away)
     await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== away))
-    // Where the coordinator has moved to a broker whose clock is ahead, the time of the transaction may be over.
-    let isCommitted = false
-    await this.#done(async () => {
-      const told = await requests.end(true)
-      isCommitted = told === 'NONE'
-      return told === 'PRODUCER_FENCED' ? await requests.end(false) : told
-    })
-    if (isCommitted) await this.#beginNext(others.map((place) => write(place, 'second')))
-    await this.#watch(others)
+    const outcome = await this.#commit(requests)
+    if (outcome === 'committed') await this.#beginNext(others.map((place) => write(place, 'second')))
+    if (outcome !== 'unknown') await this.#watch(others)
     await start(away, { isDiskLost: false })
     await this.#until(() => places.every((place) => leaderOf(place) >= 0 && this.#options.isStable(place)))
+  }
+
+  /** Unknown if the coordinator cannot store the decision: an operator may have left its partition with two replicas. */
+  async #commit(requests: TransactionRequests): Promise<'committed' | 'aborted' | 'unknown'> {
+    const { time } = this.#options
+    const end = (isCommit: boolean) => requests.end(isCommit).catch(() => null)
+    const endMs = time.monotonicMs() + TIMEOUT_MS
+    let outcome: 'committed' | 'aborted' | 'unknown' = 'unknown'
+    await this.#until(async () => {
+      const error = await end(true)
+      if (error === 'NONE') outcome = 'committed'
+      // Where the coordinator has moved to a broker whose clock is ahead, the transaction may have timed out.
+      else if (error === 'PRODUCER_FENCED' && (await end(false)) === 'NONE') outcome = 'aborted'
+      return outcome !== 'unknown' || time.monotonicMs() > endMs
+    })
+    return outcome
   }
 
   /** A transaction that began now could not end before the unavailable partition has its marker. */

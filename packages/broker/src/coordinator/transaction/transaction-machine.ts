@@ -76,10 +76,10 @@ export interface TransactionMachineOptions extends WithProbes {
 export type Undecided = 'needs producer id' | 'markers under way'
 
 /**
- * How often a prepared transaction is passed to the delivery of markers again: the first attempt may have timed out before the
- * decision was replicated.
+ * How often a prepared transaction is passed to the delivery of markers again: the first attempt fails if the decision is not committed in
+ * time, or too few replicas are in sync. Readers wait meanwhile.
  */
-const PREPARED_AGAIN_MS = 5_000
+const PREPARED_AGAIN_MS = 1_000
 /** After this time a transaction that is complete is stored as complete, so that its markers are not written again. */
 const STORED_AFTER_MS = 500
 /** `transaction.timeout.ms` of a two-phase commit, which the coordinator never ends. */
