@@ -17,7 +17,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { bytesOf, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { ConnectionCloseError } from '../handlers/request/connection-close.ts'
 import type { ClientIdentity } from '../handlers/request/request-context.ts'
-import { FrameAssembler } from './frame-assembler.ts'
+import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 import type { SaslLogin } from './sasl-login.ts'
@@ -280,7 +280,7 @@ export class ClientConnection {
       const frame = { buffer, start, end, isPipelined: this.#unanswered > 0 }
       const { reply, admitsNext, hold } = this.#requests.handle(this.#options.client, frame, now)
       if (reply instanceof Promise) {
-        this.#pipelinedKey = admitsNext ? buffer.readInt16BE(start) : null
+        this.#pipelinedKey = admitsNext ? apiKeyAt(buffer, start) : null
         this.#await(slot, reply)
       } else this.#answer(slot, reply)
       if (hold) this.#holdUntil(hold)

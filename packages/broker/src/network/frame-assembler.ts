@@ -70,6 +70,11 @@ function isOther(size: number, bytes: Buffer, bodyAt: number): boolean {
   return HTTP_BEGINNINGS.includes(size) || (TLS_BEGINNINGS.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
 }
 
+/** Of the request that begins there. Buffer's methods would allocate for the check of their arguments. */
+export function apiKeyAt(bytes: Buffer, at: number): number {
+  return (bytes[at]! << 8) | bytes[at + 1]!
+}
+
 export class FrameAssembler {
   readonly #options: FrameAssemblerOptions
   #frameBytesMax: number
@@ -195,7 +200,7 @@ export class FrameAssembler {
     const size = bytes.readInt32BE(at)
     if (!this.#accepts(size, bytes, bodyAt)) return bytes.length
     if (bodyAt + size > bytes.length) return this.#assemble(bytes, at)
-    if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : bytes.readUInt16BE(bodyAt))) return at
+    if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : apiKeyAt(bytes, bodyAt))) return at
     this.#hand(bytes, bodyAt, bodyAt + size)
     return bodyAt + size
   }

@@ -57,8 +57,8 @@ function overtaken(apiKey: number): Edit[] {
     { file: CONNECTION, from: 'isPipelined: this.#unanswered > 0', to: 'isPipelined: false' },
     {
       file: CONNECTION,
-      from: 'admitsNext ? buffer.readInt16BE(start)',
-      to: `admitsNext || buffer.readInt16BE(start) === ${apiKey} ? buffer.readInt16BE(start)`,
+      from: 'admitsNext ? apiKeyAt(buffer, start)',
+      to: `admitsNext || apiKeyAt(buffer, start) === ${apiKey} ? apiKeyAt(buffer, start)`,
     },
   ]
 }
