@@ -36,13 +36,18 @@ export function produceFrame(options: ProduceFrameOptions): Buffer {
 }
 
 /** One record for each partition of the topic, with acks=all. */
-export function produceToEachFrame(options: { topic: string; partitions: number; valueBytes: number }): Buffer {
-  const { topic, partitions, valueBytes } = options
+export function produceToEachFrame(options: {
+  topic: string
+  partitions: number
+  valueBytes: number
+  firstPartition?: number
+}): Buffer {
+  const { topic, partitions, valueBytes, firstPartition = 0 } = options
   const records = Buffer.from(batchOf({ recordCount: 1, valueBytes, timestampMs: 0 }))
   return encodeProduce(
     topic,
     -1,
-    Array.from({ length: partitions }, (_, index) => ({ index, records })),
+    Array.from({ length: partitions }, (_, index) => ({ index: firstPartition + index, records })),
   )
 }
 

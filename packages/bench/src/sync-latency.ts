@@ -4,7 +4,7 @@
  *
  *   scripts/node26 packages/bench/src/sync-latency.ts [--partitions 1,10,100,1000,10000] [--sync-ms 0,2,10] [--rate 10] [--seconds 10]
  *                                                     [--brokers ottla,no-journal,kafka-synced,kafka] [--single RATE]
- *                                                     [--replicas 1] [--data DIR]
+ *                                                     [--steady 5,10,20] [--value-bytes 1000] [--replicas 1] [--data DIR]
  *
  * | broker         | what it is                                                                            |
  * | -------------- | ------------------------------------------------------------------------------------- |
@@ -21,6 +21,9 @@
  * With `--single RATE` each request has one record for one of the partitions, and there are RATE requests a second for all of them
  * together. So the processor has the same work for any number of partitions. Each partition has a connection; there are at least
  * `SINGLE_CONNECTIONS_MIN`.
+ *
+ * With `--steady` the load is so many MB a second, one rate after the other for `--seconds` each. A request has a record of
+ * `--value-bytes` for each of 100 partitions, and the requests go round all partitions.
  *
  * With `--replicas N` there are N brokers of Ottla on the same disk, and the first leads all partitions.
  *
@@ -66,6 +69,7 @@ const SLOW_MS = 2000
 const SINGLE_CONNECTIONS_MIN = 1000
 /** With `--single`: each connection has sent so many requests before the times count. */
 const SINGLE_WARM_UP_REQUESTS = 3
+const STEADY_PARTITIONS_PER_REQUEST = 100
 
 interface LiveBroker extends AsyncDisposable {
   readonly bootstrap: string
@@ -90,6 +94,8 @@ const { values } = parseArgs({
     'sync-ms': { type: 'string', default: '0,2,10' },
     rate: { type: 'string', default: '10' },
     single: { type: 'string' },
+    steady: { type: 'string' },
+    'value-bytes': { type: 'string', default: '1000' },
     replicas: { type: 'string', default: '1' },
     seconds: { type: 'string', default: '10' },
     brokers: { type: 'string', default: 'ottla,no-journal,kafka-synced,kafka' },
@@ -107,7 +113,8 @@ try {
   const library = `${directory}/slow-disk.so`
   const sources = ['-shared', '-fPIC', '-o', library, `${loadDirectory}slow-disk.c`, '-ldl']
   await runCommand('cc', sources, { timeoutMs: COMPILE_MS_MAX })
-  console.log('sync ms  broker        partitions    p50 ms    p99 ms  records/s  requests/s')
+  const rates = values.steady === undefined ? ' records/s  requests/s' : '      MB/s'
+  console.log(`sync ms  broker        partitions    p50 ms    p99 ms ${rates}`)
   for (const [index, syncMs] of values['sync-ms'].split(',').entries()) {
     const slowness = { LD_PRELOAD: library, SLOW_DIRECTORY: dataDir, SLOW_MS: syncMs }
     const due = names.filter((name) => name !== 'kafka' || index === 0)
@@ -130,10 +137,11 @@ async function measureBroker(name: BrokerName, { syncMs, generators, slowness }:
     await using broker = await BROKERS[name].start(slowness)
     for (const partitions of values.partitions.split(',').map(Number)) {
       const cell = { broker, generators, partitions, configs: BROKERS[name].configs }
-      // The rest of a long table is still wanted.
-      const measured = values.single === undefined ? measure(cell) : measureSingle(cell, Number(values.single))
-      const cells = await measured.catch((error: Error) => [`   not measured: ${error.message.split('\n')[0]}`])
-      console.log(syncMs.padStart(7), '', name.padEnd(12), `${partitions}`.padStart(11), ...cells)
+      for (const measured of measurementsOf(cell)) {
+        // The rest of a long table is still wanted.
+        const cells = await measured().catch((error: Error) => [`   not measured: ${error.message.split('\n')[0]}`])
+        console.log(syncMs.padStart(7), '', name.padEnd(12), `${partitions}`.padStart(11), ...cells)
+      }
     }
   } finally {
     await disk.removeTree(dataDir)
@@ -145,6 +153,15 @@ interface Cell {
   readonly generators: Generators
   readonly partitions: number
   readonly configs: Readonly<Record<string, string>>
+}
+
+/** One for each line. */
+function measurementsOf(cell: Cell): (() => Promise<string[]>)[] {
+  const { steady, single } = values
+  if (steady === undefined) return [() => (single === undefined ? measure(cell) : measureSingle(cell, Number(single)))]
+  return steady
+    .split(',')
+    .map((rate, index) => () => measureSteady(cell, { megabytes: Number(rate), isFirst: index === 0 }))
 }
 
 async function measure({ broker, generators, partitions, configs }: Cell): Promise<string[]> {
@@ -182,6 +199,28 @@ async function measureSingle({ broker, generators, partitions, configs }: Cell, 
   const warmUpSeconds = Math.ceil((SINGLE_WARM_UP_REQUESTS * connections) / rate)
   const paced = await run('paced-produce', { c: connections, r: rate, w: warmUpSeconds, t: Number(values.seconds) })
   return ['p50', 'p99'].map((name) => milliseconds(numberOf(paced, `acknowledged.${name}`)))
+}
+
+async function measureSteady(
+  { broker, generators, partitions, configs }: Cell,
+  { megabytes, isFirst }: { readonly megabytes: number; readonly isFirst: boolean },
+): Promise<string[]> {
+  const [topic, valueBytes] = [`steady-${partitions}`, Number(values['value-bytes'])]
+  const each = Math.min(partitions, STEADY_PARTITIONS_PER_REQUEST)
+  const connections = Math.floor(partitions / each)
+  const frames = Array.from({ length: connections }, (_, index) =>
+    produceToEachFrame({ topic, partitions: each, valueBytes, firstPartition: index * each }),
+  )
+  const run = loadOf({ broker, generators, topic, frames: Buffer.concat(frames) })
+  if (isFirst) {
+    await createTopic(broker, { name: topic, partitions, configs })
+    // The first record of a partition also makes the names of its files durable, so it is not timed.
+    const t = Math.ceil(partitions / 500)
+    await run('paced-produce', { c: connections, r: connections / t, w: 0, t })
+  }
+  const r = (megabytes * 1e6) / (each * valueBytes)
+  const paced = await run('paced-produce', { c: connections, r, w: WARM_UP_SECONDS, t: Number(values.seconds) })
+  return [...['p50', 'p99'].map((name) => milliseconds(numberOf(paced, `acknowledged.${name}`))), rounded(megabytes)]
 }
 
 /** Runs a generator that sends these requests for the topic. */
