@@ -91,3 +91,18 @@ tests:
             exp_annotations:
               summary: "a has refused 100 logins in 5 minutes"
               action: Its log names the users and addresses. A program has a wrong password or certificate, or somebody tries passwords.
+  - name: truncated records alert until their copy is removed, unless the topic allows unclean elections
+    interval: 15s
+    input_series:
+      - { series: 'ottla_truncated_records_bytes{instance="a",path="/data",reason="committed"}', values: '0 500x8 0x20' }
+      - { series: 'ottla_truncated_records_bytes{instance="a",path="/data",reason="unclean-election"}', values: '500x30' }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: OttlaCommittedRecordsTruncated
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, path: /data, reason: committed }
+            exp_annotations:
+              summary: a has truncated committed records that their leader lacks, and has saved a copy
+              action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/production.md.
+      - eval_time: 5m
+        alertname: OttlaCommittedRecordsTruncated

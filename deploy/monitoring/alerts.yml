@@ -50,6 +50,12 @@ groups:
         annotations:
           summary: A replica leads that was not in sync, so acknowledged records may be lost
           action: Find the topics in the controller's log, and send the missing records again.
+      - alert: OttlaCommittedRecordsTruncated
+        expr: ottla_truncated_records_bytes{reason=~"committed|possibly-committed"} > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has truncated {{ $labels.reason }} records that their leader lacks, and has saved a copy"
+          action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/production.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0
         for: 5m

@@ -90,6 +90,47 @@ test('the copy of a partition goes on when the leader changes, and when the new 
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
+test('a replica whose copy was interrupted inside a transaction restarts it if the marker is removed meanwhile', async () => {
+  const settings = { 'log.cleaner.backoff.ms': '5000' }
+  const brokerSettings = [{}, {}, { 'replica.fetch.max.bytes': '100', 'replica.fetch.response.max.bytes': '100' }]
+  await using cluster = await SimulatedCluster.start({ seed: 'marker', settings, brokerSettings })
+  const { time } = cluster
+  const client = await cluster.client()
+  const configs = { ...COMPACTED, 'delete.retention.ms': String(HOUR_MS) }
+  await time.until(createTopics(client, [{ name: TOPIC, assignments: [[1]], configs }]))
+  const [plain, transactional] = [new Producer(client), new Producer(client, { transactionalId: 'import' })]
+  const compact = async () => {
+    for (const value of ['1', '2', '3']) {
+      await time.until(plain.send(TOPIC, { key: 'other', value }))
+      await time.run(6000)
+    }
+  }
+  const importing = transactional.transaction(async (transaction) => {
+    await transaction.send(TOPIC, { key: 'k', value: 'imported' })
+    for (let key = 0; key < 30; key++) await plain.send(TOPIC, { key: `${key}`, value: 'kept' })
+  })
+  await time.until(importing)
+  await compact()
+  const copy = () => [...cluster.broker(3).partitions()].find(({ topicName }) => topicName === TOPIC)
+  cluster.slowSyncs(3, 100)
+  await time.until(alterPartitionReassignments(client, [{ topic: TOPIC, partition: 0, replicas: [1, 3] }]))
+  await time.untilTrue(() => (copy()?.logEndOffset ?? 0) > 5)
+  await cluster.stopBroker(3)
+  await time.until(plain.send(TOPIC, { key: 'k', value: 'newer' }))
+  await compact()
+  await compact()
+  await time.run(HOUR_MS)
+  time.jumpWall(5 * DAY_MS)
+  // The last batch of a producer stays until the producer expires.
+  await time.run(HOUR_MS / 5)
+  await compact()
+  await cluster.startBroker(3)
+  await time.untilTrue(() => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr.includes(3))
+  assert.equal(copy()!.log.producers.firstUnstableOffset, Infinity)
+  assert.ok(beginsAnew(cluster, 3))
+  for (const producer of [plain, transactional]) await time.until(producer[Symbol.asyncDispose]())
+})
+
 test('a replica that was away while another one was copied does not copy the partition from it', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'joined' })
   const client = await cluster.client()

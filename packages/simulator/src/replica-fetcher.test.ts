@@ -35,7 +35,7 @@ function partitionThat(state: { leads: boolean }): FollowedPartition {
       assert.equal(state.leads, false, 'a leader is asked as a follower')
       return {
         isSettled: true,
-        fetchPosition: { fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: 0, removedDeletionsEnd: -1 },
+        fetchPosition: { fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 },
         settled: async () => {},
         appendFetched: async () => {},
         observeLeader: () => {},

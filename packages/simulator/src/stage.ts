@@ -1,6 +1,7 @@
 /** What the loads of a run share: the cluster, its clients, and the functions through which workloads observe and control it. */
 import type { Client } from '@ottla/client/client.ts'
 import type { Cast } from './cast.ts'
+import { savedRecords } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { committedLog } from './final-checks.ts'
 import type { Rest } from './rest.ts'
@@ -53,6 +54,9 @@ export function stageOf(parts: StageParts) {
       return `${leaderEpoch} ${cluster.lifeOf(id)}`
     },
     stop: (id: number): Promise<void> => cluster.endBroker(id),
+    kill: (id: number): void => cluster.crashBroker(id, { power: false }),
+    savedValues: (id: number, place: Place): string[] =>
+      savedRecords(cluster.disk(id), place).map(({ value }) => value),
     start: (id: number, { isDiskLost }: { isDiskLost: boolean }): Promise<void> => {
       if (isDiskLost) cluster.replaceDisk(id)
       return cluster.launchBroker(id)

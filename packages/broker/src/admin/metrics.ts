@@ -190,6 +190,13 @@ function diskMetrics({ directories }: Partitions, isCordoned: MetricSources['isC
       known.map(({ labels, totalBytes }) => [labels, totalBytes]),
     ),
     gauge(
+      'ottla_truncated_records_bytes',
+      'Saved copies of records that replicas have truncated although they may have been committed',
+      directories.flatMap(({ path, truncatedRecords }) =>
+        Object.entries(truncatedRecords.bytes()).map(([reason, bytes]): Sample => [{ path, reason }, bytes]),
+      ),
+    ),
+    gauge(
       'ottla_log_directory_cordoned',
       'LogDirectoryCordoned: 1 if the log directory takes no new partitions',
       directories.map(({ path }) => [{ path }, Number(isCordoned(path))]),

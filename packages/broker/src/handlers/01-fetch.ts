@@ -95,7 +95,8 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
         currentLeaderEpoch: asked.currentLeaderEpoch,
         lastFetchedEpoch: asked.lastFetchedEpoch,
         logStartOffset: asked.logStartOffset,
-        removedDeletionsEnd: asked.removedDeletionsEnd,
+        cleanOffset: asked.cleanOffset,
+        firstOpenOffset: asked.firstOpenOffset,
         // Long.MAX means that the version is below 18, or that the follower does not want the high watermark at once
         // (KIP-1166).
         knownHighWatermark: asked.highWatermark > MARK_MAX ? -1 : Number(asked.highWatermark),

@@ -93,8 +93,16 @@ test('a log that was reset below its old start keeps everything synced since, wh
 
 test('a leader that is elected during its truncation moves the log start to no offset that it is about to remove', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
-  one.disk.holdSyncs()
   const cutting = partition.followerRole.truncateToShared({ epoch: 0, endOffset: 4 })
+  // The committed records are saved first. The truncation begins with the checkpoints.
+  const checkpoints = one.partitions.checkpointsOf(partition)
+  const lower = checkpoints.lower.bind(checkpoints)
+  checkpoints.lower = (...args) => {
+    one.disk.holdSyncs()
+    checkpoints.lower = lower
+    return lower(...args)
+  }
+  await one.time.untilTrue(() => partition.log.changes.isTruncating)
   one.publish([{ id: 'T', replicas: [1], leaderEpoch: 1 }])
   assert.equal(partition.isLeader, true)
   await assert.rejects(one.until(one.partitions.deleteRecords(partition, 10)), { error: 'NOT_LEADER_OR_FOLLOWER' })
@@ -172,11 +180,13 @@ test('a copy of a compacted log knows after a restart that it may lack deletions
     4,
     'no checkpoint was written: it may lack all, and knows none beyond',
   )
+  assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 0)
   await one.until(one.find('T').followerRole.resetTo({ startOffset: 0, endOffset: 20 }))
   await append(0)
   await one.until(one.partitions.health.checkpoint())
   await restart()
   assert.equal(one.find('T').removedDeletions.endOffset, 9)
+  assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 9)
   one.publish([{ ...topic, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
   assert.equal(one.find('T').removedDeletions.endOffset, 4, 'it leads before it has all')
 })

@@ -41,6 +41,7 @@ export function noteOffsets({ partition, directory }: Held): void {
   checkpoints.highWatermarks.set(topicName, index, partition.highWatermark)
   if (partition.removedDeletions.endOffset > 0) {
     checkpoints.removedDeletions.set(topicName, index, partition.removedDeletions.endOffset)
+    checkpoints.cleanOffsets.set(topicName, index, partition.removedDeletions.cleanOffset)
   }
 }
 

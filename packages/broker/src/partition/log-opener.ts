@@ -296,7 +296,7 @@ export class LogOpener implements AsyncDisposable {
         mayStartEmpty: this.#mayStartEmpty(replica),
       }))
     const path = `${directory.path}/${directoryName(partitionName)}`
-    const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedDeletions, remoteStarts } =
+    const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedDeletions, cleanOffsets, remoteStarts } =
       directory.checkpoints
     const failed = held?.partition
     // Two logs of one directory are never open together. Until it is closed, a truncation may still lower the checkpoints.
@@ -326,6 +326,12 @@ export class LogOpener implements AsyncDisposable {
       removedDeletionsEnd:
         failed?.removedDeletions.endOffset ??
         (highWatermark > 0 ? (removedDeletions.get(topic.name, image.index) ?? compactedOffset) : undefined),
+      cleanOffset: failed?.removedDeletions.cleanOffset ?? cleanOffsets.get(topic.name, image.index),
+      saveCleanOffset: (offset) => {
+        cleanOffsets.set(topic.name, image.index, offset)
+        return cleanOffsets.flush()
+      },
+      truncatedRecords: directory.truncatedRecords,
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
       cluster: this.#host.cluster(),

@@ -427,25 +427,25 @@ test('a follower begins anew if it is out of sync and may miss deletions that ar
   const image = { ...LEADER, replicas: [1, 2, 3, 4], isr: [1, 2], elr: [4] }
   const { partition } = await PartitionFixture.open({ image })
   partition.removedDeletions.removedBelow(50)
-  const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, removedDeletionsEnd: 10 }
-  assert.ok(partition.hasRemovedDeletionsOf(3, old))
-  assert.ok(!partition.hasRemovedDeletionsOf(2, old), 'it is in sync')
-  assert.ok(!partition.hasRemovedDeletionsOf(4, old), 'it may be elected')
+  const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
+  assert.ok(partition.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, old))
+  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
+  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
   for (const [why, position] of [
     ['it has them', { fetchOffset: 50 }],
     ['it is empty', { logStartOffset: 40 }],
-    ['it is a copy of a log without the deleted records', { removedDeletionsEnd: 50 }],
-    ['its version cannot say that it is a copy, and would begin anew for ever', { removedDeletionsEnd: -1 }],
+    ['it is a copy of a log without the deleted records', { cleanOffset: 50 }],
+    ['its version cannot say that it is a copy, and would begin anew for ever', { cleanOffset: -1 }],
   ] as const) {
-    assert.ok(!partition.hasRemovedDeletionsOf(3, { ...old, ...position }), why)
+    assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }), why)
   }
 })
 
 test('a replica in doubt that has all committed records does not copy the log again, because it may be elected', async () => {
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
   partition.removedDeletions.removedBelow(50)
-  const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, removedDeletionsEnd: 10 }
-  assert.ok(!partition.hasRemovedDeletionsOf(2, position))
+  const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
+  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
 test('a partition is offline if its new log has failed before the partition was there', async () => {

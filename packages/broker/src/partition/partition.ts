@@ -27,7 +27,8 @@ import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './r
 import { Tiers } from './remote/tiers.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { ReadFailures } from './storage/read-failures.ts'
-import { RemovedDeletions } from './storage/removed-deletions.ts'
+import { RemovedDeletions, type ReplicaProcess } from './storage/removed-deletions.ts'
+import type { TruncatedRecords } from './storage/truncated-records.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
 import type { PartitionRules } from './topic-rules.ts'
 
@@ -43,8 +44,13 @@ export interface PartitionOptions {
   readonly scratch: Scratch
   /** The last high watermark that this replica knew. Default: the start of the log. */
   readonly highWatermark?: number
-  /** See `RemovedDeletions`. Default: the end of the log. */
+  /** See `DeletionBounds.endOffset`. Default: the end of the log. */
   readonly removedDeletionsEnd?: number | undefined
+  /** See `DeletionBounds`. Default: 0. */
+  readonly cleanOffset?: number | undefined
+  /** Resolves when the new value is durable. Rejects with DiskError. */
+  readonly saveCleanOffset: (offset: number) => Promise<void>
+  readonly truncatedRecords: TruncatedRecords
   /** See `LogDirectoryCheckpoints.remoteStarts`. */
   readonly remoteStartOffset?: number | undefined
   /** Null without `remote.log.storage.system.enable`. */
@@ -110,7 +116,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   #leader: LeaderRole | null = null
   /** Set while another broker leads, or none. */
   #follower: FollowerRole | null = null
-  readonly #followerWork: FollowerWork = { underWay: null }
+  readonly #followerWork: FollowerWork = { underWay: null, recoveredEpoch: null }
+  readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
+  readonly #truncatedRecords: TruncatedRecords
 
   static async open(options: PartitionOptions): Promise<Partition> {
     const log = await Log.open(options.log)
@@ -142,7 +150,10 @@ export class Partition implements FollowedPartition, TieredPartition {
     const isAlone = options.image.replicas.length === 1
     const failed = options.failedEpoch ?? NEVER_FAILED
     this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
-    this.removedDeletions = new RemovedDeletions(options.removedDeletionsEnd ?? log.logEndOffset)
+    const { removedDeletionsEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
+    this.removedDeletions = new RemovedDeletions({ endOffset, cleanOffset })
+    this.#saveCleanOffset = options.saveCleanOffset
+    this.#truncatedRecords = options.truncatedRecords
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.#openTiers(options.remoteStartOffset ?? null)
@@ -234,6 +245,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lastRecordEpoch(): number {
     return this.#log.leaderEpochs.epochAt(this.logEndOffset - 1)
   }
+  /** See follower/lost-records.ts; −1 if it is not known. */
+  get recoveredEpoch(): number {
+    return this.#followerWork.recoveredEpoch ?? -1
+  }
   /** A write or sync failed: the log refuses everything. Its owner opens another one in its place. */
   get isOffline(): boolean {
     return this.#isOffline
@@ -273,6 +288,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       return
     }
     this.#follower = null
+    this.#followerWork.recoveredEpoch ??= this.leaderEpoch
     // The copy of another log may have ended early. What comes from now on has all its deletions.
     this.removedDeletions.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) this.#leader = this.#newLeader()
@@ -344,11 +360,12 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   #followerHost(): FollowerHost {
-    const { topicName, index, leaderEpoch } = this
+    const { topicId, topicName, index, leaderEpoch, removedDeletions } = this
     const start = (): number => this.logStartOffset
     const highWatermark = this.#highWatermark
-    const removedDeletionsEnd = () => (this.#rules.compacted ? this.removedDeletions.endOffset : -1)
+    const rules = (): PartitionRules => this.#rules
     return {
+      topicId,
       topicName,
       index,
       leaderEpoch,
@@ -369,12 +386,12 @@ export class Partition implements FollowedPartition, TieredPartition {
       },
       truncated: () => this.#truncated(),
       advanceLogStart: (offset) => this.#cluster.advanceLogStart(this, offset),
-      get removedDeletionsEnd() {
-        return removedDeletionsEnd()
+      get rules() {
+        return rules()
       },
-      copies: (compactedOffset) => {
-        if (this.#rules.compacted) this.removedDeletions.copiedFrom(compactedOffset)
-      },
+      removedDeletions,
+      saveCleanOffset: this.#saveCleanOffset,
+      truncatedRecords: this.#truncatedRecords,
       follows: (role) => this.#follower === role && !this.#isResigned,
     }
   }
@@ -384,11 +401,22 @@ export class Partition implements FollowedPartition, TieredPartition {
    * them. Replicas in sync and eligible leader replicas have all that is committed, and so all deletions. They must not begin anew:
    * they may be elected at any time.
    */
-  hasRemovedDeletionsOf(replicaId: number, follower: FetchPosition): boolean {
+  hasRemovedDeletionsOf(replica: ReplicaProcess, position: FetchPosition): boolean {
     const { isr, elr = [], lastKnownElr = [] } = this.#image
+    if (isr.includes(replica.replicaId) || elr.includes(replica.replicaId)) return false
     // The same holds for a replica in doubt that has lost nothing.
-    if (lastKnownElr.includes(replicaId) && follower.fetchOffset >= this.highWatermark) return false
-    return !isr.includes(replicaId) && !elr.includes(replicaId) && this.removedDeletions.areMissedBy(follower)
+    if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.highWatermark) return false
+    return this.removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)
+  }
+
+  /**
+   * Whether a follower that is about to join the ISR has an open transaction that has ended in this log. Only then does the leader know
+   * which transactions are open at the follower's offset.
+   */
+  #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: FetchPosition): boolean {
+    if (firstOpenOffset < 0 || firstOpenOffset >= this.removedDeletions.endOffset) return false
+    if (fetchOffset < this.#leader!.joinOffset) return false
+    return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
 
   /** Whether the replica has all that is committed, as the leader knows it, or as this follower knows it of itself. */

@@ -19,6 +19,7 @@ import { type ClusterPorts, Replication } from './replication/replication.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
 import { type GonePartition, PartitionDirectories } from './storage/partition-directories.ts'
+import type { DeletionBounds } from './storage/removed-deletions.ts'
 import { TopicSettings } from './topic-settings.ts'
 import { DirectoryHealth } from './upkeep/directory-health.ts'
 import { LogRetention } from './upkeep/log-retention.ts'
@@ -219,10 +220,11 @@ export class Partitions implements AsyncDisposable {
     return this.#heldOf(partition).directory.checkpoints
   }
 
-  /** Below this offset the log may lack deletions: it is compacted there, or was copied from such a log. */
-  compactedOffsetOf(partition: Partition): number {
+  /** The bounds for a copy of the log that begins now. Below the cleaner's offset, deletions may be removed during the copy. */
+  deletionBoundsOf(partition: Partition): DeletionBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
-    return Math.max(compactedOffset, partition.removedDeletions.endOffset)
+    const { endOffset, cleanOffset } = partition.removedDeletions
+    return { endOffset: Math.max(compactedOffset, endOffset), cleanOffset: Math.max(compactedOffset, cleanOffset) }
   }
 
   *#allHeld(): Generator<Held> {

@@ -43,6 +43,7 @@ export const CORE_PROBES = {
     'transaction.marker-rejected',
   ],
   knobs: {
+    'cleaner.catch-up-pause-ms': [1_000, 2_000, 3_000],
     'cleaner.image-age-ms': [0, 2_000],
     'cleaner.kept-for-absent-ms': [0, 2_000],
     'transaction.stored-after-ms': [1, 50, 900],

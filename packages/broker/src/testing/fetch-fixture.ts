@@ -109,7 +109,7 @@ export class FetchFixture {
     const { time } = this.log
     this.#image = this.#imageOf(options.image ?? LEADER)
     const partitions = {
-      compactedOffsetOf: () => 0,
+      deletionBoundsOf: () => ({ endOffset: 0, cleanOffset: 0 }),
       find: () => {
         this.looks++
         return this.isHere ? this.partition : undefined

@@ -8,6 +8,7 @@ import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '../log/testing
 import type { PartitionImage } from '../metadata/image/metadata-image.ts'
 import type { Acks, AppendResult } from '../partition/leader/partition-requests.ts'
 import { Partition, type PartitionCluster } from '../partition/partition.ts'
+import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
 import { brokerConfig } from './memory-broker.ts'
 import { aloneInCluster } from './no-cluster.ts'
@@ -52,6 +53,8 @@ export class PartitionFixture {
   static async open(options: PartitionFixtureOptions = {}) {
     const parts = options.parts ?? new LogFixture({ settings: options.settings ?? {}, random: seededRandom(3) })
     const opening = Partition.open({
+      saveCleanOffset: async () => {},
+      truncatedRecords: new TruncatedRecords(parts, '/data'),
       cluster: { ...aloneInCluster(), ...options.cluster },
       ...(options.failedEpoch === undefined ? {} : { failedEpoch: options.failedEpoch }),
       topicId: options.topicId ?? 'A'.repeat(22),

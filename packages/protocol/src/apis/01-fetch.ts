@@ -32,7 +32,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         replicaDirectoryId: uuid.tag(0, 17).ignorable(),
         highWatermark:      bigint64.tag(1, 18).default(9223372036854775807n).ignorable(),
         // Ottla's own: see `FetchPosition`.
-        removedDeletionsEnd: int64.tag(10_000, 12).default(-1).ignorable(),
+        cleanOffset:        int64.tag(10_000, 12).default(-1).ignorable(),
+        firstOpenOffset:    int64.tag(10_001, 12).default(-1).ignorable(),
       }),
     }),
     forgottenTopicsData: array({
@@ -64,6 +65,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         preferredReadReplica: int32.since(11).default(-1),
         // Ottla's own: see `LeaderMarks`.
         compactedOffset:      int64.tag(10_000, 12).default(-1).ignorable(),
+        cleanOffset:          int64.tag(10_001, 12).default(-1).ignorable(),
+        recoveredEpoch:       int32.tag(10_002, 12).default(-1).ignorable(),
         records:              records.nullable(),
       }),
     }),

@@ -314,3 +314,10 @@ export function* batchesIn(buffer: Buffer): Generator<Buffer> {
 function computeCrc(buffer: Buffer, at: number): number {
   return crc32c(buffer, at + ATTRIBUTES_AT, at + batchSize(buffer, at))
 }
+
+/** The offset after the last of these whole batches. */
+export function endOffsetOf(batches: Buffer): number {
+  let last = 0
+  for (let next = nextBatchAt(batches, 0); next < batches.length; next = nextBatchAt(batches, next)) last = next
+  return batchLastOffset(batches, last) + 1
+}

@@ -36,11 +36,10 @@ export function committedIn(bytes: Buffer, place: Place): CommittedLog {
       open.set(producerId, [...records, ...recordsOf(batch, place)])
       continue
     }
-    // Compaction has removed the marker, and kept its batch as the last one of a segment.
-    if (readBatchHeader(batch, 0).recordCount === 0) continue
-    const marker = readControlRecord(batch)
-    if (marker.kind !== 'end-transaction') continue
-    if (marker.commit) committed.push(...records)
+    // Compaction has removed the marker, and kept its batch. That ends the transaction, and hides none of its records.
+    const marker = readBatchHeader(batch, 0).recordCount === 0 ? null : readControlRecord(batch)
+    if (marker !== null && marker.kind !== 'end-transaction') continue
+    if (marker === null || marker.commit) committed.push(...records)
     open.delete(producerId)
   }
   const byOffset = (left: Seen, right: Seen): number => left.offset - right.offset

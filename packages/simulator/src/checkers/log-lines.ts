@@ -25,9 +25,14 @@ export class LogLines {
   readonly #cluster: SimulatedCluster
   readonly #events: Events
   readonly #anomalies: string[]
+  readonly #strictTopics: readonly string[]
   readonly #read = new Map<number, number>()
 
-  constructor(cluster: SimulatedCluster, options: { events: Events; anomalies: string[] }) {
+  constructor(
+    cluster: SimulatedCluster,
+    options: { events: Events; anomalies: string[]; strictTopics: readonly string[] },
+  ) {
+    this.#strictTopics = options.strictTopics
     this.#cluster = cluster
     this.#events = options.events
     this.#anomalies = options.anomalies
@@ -49,6 +54,10 @@ export class LogLines {
     if (event === 'compaction' && recordsKept < recordsRead) this.#events.count('compaction under read')
     // No topic with transactions has an unclean election, and markers are durable with `write.caching`, too.
     if (line.message === LOST_MARKER) this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
+    const { topic, path } = line.fields
+    if (String(path).includes('/committed/') && this.#strictTopics.includes(String(topic))) {
+      this.#anomalies.push(`lost: broker ${id} reports that its leader lacks the committed records in ${path}`)
+    }
     const mistake = mistakeIn(line)
     if (mistake !== null) this.#anomalies.push(`mistake: broker ${id}: ${mistake}`)
   }

@@ -1,5 +1,6 @@
 /** The logs of all replicas on disk after all brokers have stopped, byte by byte. */
 import type { Disk } from '@ottla/base/disk/disk.ts'
+import { LOSS_REASONS, TRUNCATED_NAME } from '@ottla/broker/partition/storage/truncated-records.ts'
 import { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
 import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
 import { batchBaseOffset, batchesIn, batchLastOffset, checkCrc } from '@ottla/protocol/records/batch.ts'
@@ -43,6 +44,15 @@ export function storedOffsets(disk: Disk, place: Place): Set<number> {
     for (const { offset } of recordsIn(log, { ...place, isWhole: false }).records) offsets.add(offset)
   }
   return offsets
+}
+
+/** The records that the broker has saved before it truncated them. */
+export function savedRecords(disk: Disk, place: Place): Seen[] {
+  const directories = LOG_DIRECTORIES.flatMap((path) =>
+    LOSS_REASONS.map((reason) => `${path}/${TRUNCATED_NAME}/${reason}/${nameOf(place)}`),
+  )
+  const paths = directories.filter((path) => disk.exists(path)).flatMap((path) => logPaths(disk, path))
+  return paths.flatMap((path) => recordsIn({ brokerId: -1, bytes: disk.readFile(path) }, place).records)
 }
 
 /** The directories of partitions whose logs are known to have had durable records: their loss is noticed at the next start. */

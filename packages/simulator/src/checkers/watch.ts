@@ -63,7 +63,7 @@ export class ClusterWatch {
     this.#image = cluster.image
     this.#revision = cluster.revision
     this.#heed()
-    this.#lines = new LogLines(cluster, { events: this.#events, anomalies: this.anomalies })
+    this.#lines = new LogLines(cluster, { ...options, anomalies: this.anomalies })
   }
 
   /** Records of the topic with `write.caching` that were acknowledged up to this time may be lost. */

@@ -112,8 +112,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: FOLLOWER_ROLE,
-        from: 'return { fetchOffset, lastFetchedEpoch, logStartOffset',
-        to: 'return { fetchOffset, lastFetchedEpoch: -1, logStartOffset',
+        from: 'const position = { fetchOffset, lastFetchedEpoch, logStartOffset',
+        to: 'const position = { fetchOffset, lastFetchedEpoch: -1, logStartOffset',
       },
     ],
   },
@@ -640,8 +640,39 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: PARTITION,
-        from: 'return !isr.includes(replicaId) && !elr.includes(replicaId) && this.removedDeletions.areMissedBy(follower)',
+        from: 'return this.removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
         to: 'return false',
+      },
+    ],
+  },
+  {
+    name: 'copy-misses-marker',
+    focus: 'interrupted-copy',
+    what: 'A replica whose copy was interrupted continues after a marker that compaction has removed: the transaction stays open there',
+    edits: [{ file: PARTITION, from: ' || this.#hasMissedMarker(position)', to: '' }],
+  },
+  {
+    name: 'upper-bound-taken-for-lower',
+    focus: 'interrupted-copy',
+    what: 'A copy takes the offset below which its leader may lack tombstones for one below which it has no deleted records: keys return',
+    edits: [
+      {
+        file: FOLLOWER_ROLE,
+        from: 'cleanOffset: cleanOffset >= 0 ? cleanOffset : Math.max(0, compactedOffset),',
+        to: 'cleanOffset: Math.max(0, compactedOffset),',
+      },
+      { file: FOLLOWER_ROLE, from: 'if (!wasEmpty && this.#isCleanerThan(leader))', to: 'if (false)' },
+    ],
+  },
+  {
+    name: 'stale-high-watermark-drops-records',
+    focus: 'operations',
+    what: 'A follower saves only records below its own high watermark before it truncates, although that is stale after a crash',
+    edits: [
+      {
+        file: 'broker/src/partition/follower/lost-records.ts',
+        from: 'if (!isCommitted && !isInDoubt) return null',
+        to: 'if (!isCommitted) return null',
       },
     ],
   },

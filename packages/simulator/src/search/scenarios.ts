@@ -1,8 +1,15 @@
 /** All kinds of simulated runs. Importing this file loads the broker. */
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
+import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
 
-export const SCENARIOS: readonly Scenario[] = [...CLUSTER_SCENARIOS, TIERED_SCENARIO, QUEUE_SCENARIO, LOG_SCENARIO]
+export const SCENARIOS: readonly Scenario[] = [
+  ...CLUSTER_SCENARIOS,
+  TIERED_SCENARIO,
+  QUEUE_SCENARIO,
+  LOG_SCENARIO,
+  COPY_SCENARIO,
+]

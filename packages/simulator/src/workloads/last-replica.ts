@@ -25,6 +25,10 @@ export interface LastReplicaOptions {
   readonly inSync: (place: Place) => readonly number[]
   /** In an orderly way. */
   readonly stop: (brokerId: number) => Promise<void>
+  /** With `kill -9`. */
+  readonly kill: (brokerId: number) => void
+  /** The values of the records that the broker has saved before it truncated them. */
+  readonly savedValues: (brokerId: number, place: Place) => readonly string[]
   /** With an empty disk if the old one is lost. */
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
@@ -51,6 +55,8 @@ export class LastReplica implements Workload {
   /** The cluster has confirmed that the records below this offset are deleted. */
   #deletedTo = 0
   #finalStart = 0
+  /** The last replica, if it has returned with its disk. */
+  #returned: number | null = null
   /** An election was answered with ELECTION_NOT_NEEDED while the stopped broker was the leader. */
   #wasNotNeeded = false
   #left = 'no last replica has been lost'
@@ -79,6 +85,9 @@ export class LastReplica implements Workload {
       return [
         `deletion undone: after an unclean election the log starts at ${this.#finalStart}, not at ${this.#deletedTo}`,
       ]
+    }
+    if (this.#returned !== null && !this.#options.savedValues(this.#returned, PLACE).includes('of the last')) {
+      return [`truncated without a copy: broker ${this.#returned} had the committed record "of the last"`]
     }
     return gone.map((value) => `unclean loss: a live replica had the record "${value}", which is gone`)
   }
@@ -116,7 +125,9 @@ export class LastReplica implements Workload {
     if (this.#options.deletesRecords) await this.#deleteBelow(offset! + this.#random.below(2))
     await stop(most)
     await send('of the last')
-    await stop(last)
+    // After a crash its high watermark is stale.
+    if (this.#random.below(2) === 0) await stop(last)
+    else this.#options.kill(last)
     const returning = [least, most, ...(isDiskLost ? [last] : [])].toSorted(() => this.#random.below(3) - 1)
     for (const id of returning) {
       await start(id, { isDiskLost: id === last })
@@ -126,6 +137,7 @@ export class LastReplica implements Workload {
     await this.#until(() => leaderOf(PLACE) >= 0)
     log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
+    if (!isDiskLost) this.#returned = last
     // Only then all replicas have what the leader has.
     await this.#until(() => inSync(PLACE).length === brokers.length)
     this.#finalStart = this.#options.logStartOffset(PLACE) ?? 0

@@ -10,7 +10,7 @@ const INT32_MAX = 0x7fff_ffff
 
 function partition(index: number, fields: Partial<FetchPartition> = {}): FetchPartition {
   const asked = { fetchOffset: 0, maxBytes: 100, currentLeaderEpoch: -1, lastFetchedEpoch: -1 }
-  const follower = { logStartOffset: -1, knownHighWatermark: -1, removedDeletionsEnd: -1 }
+  const follower = { logStartOffset: -1, knownHighWatermark: -1, cleanOffset: -1 }
   return { topicId: ZERO_UUID, topicName: 't', partition: index, ...asked, ...follower, ...fields }
 }
 

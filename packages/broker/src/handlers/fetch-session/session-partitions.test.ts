@@ -10,7 +10,7 @@ import type { FetchPartition, FetchReader, SessionPartitions } from './session-p
 const CONSUMER: FetchReader = { follower: null, mayReadFollowers: true, rack: '' }
 
 function asked(index: number): FetchPartition {
-  const offsets = { fetchOffset: 0, logStartOffset: -1, knownHighWatermark: -1, removedDeletionsEnd: -1 }
+  const offsets = { fetchOffset: 0, logStartOffset: -1, knownHighWatermark: -1, cleanOffset: -1 }
   const epochs = { currentLeaderEpoch: -1, lastFetchedEpoch: -1 }
   return { topicId: ZERO_UUID, topicName: 't', partition: index, maxBytes: 100, ...offsets, ...epochs }
 }

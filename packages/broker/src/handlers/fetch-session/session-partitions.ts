@@ -28,7 +28,8 @@ export interface FetchPartition {
   readonly logStartOffset: number
   readonly knownHighWatermark: number
   /** For followers: see `FetchPosition`. */
-  readonly removedDeletionsEnd: number
+  readonly cleanOffset: number
+  readonly firstOpenOffset?: number
 }
 
 /** How the client names a partition. */

@@ -12,6 +12,7 @@ import { assert } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
+import { endOffsetOf } from '@ottla/protocol/records/batch.ts'
 import { LATE_LEASE, SKIPPED_LEASE, type WhenFull } from '../../log/read-lease.ts'
 import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from '../../log/segment/open-segments.ts'
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
@@ -29,7 +30,6 @@ import {
   withoutRecords,
 } from './fetch-results.ts'
 import {
-  endOffsetOf,
   extendFetch,
   type FetchRequest,
   isAtRest,

@@ -5,11 +5,12 @@
  * These functions take the operation itself, so that a fetch makes no further object for each of its partitions.
  */
 import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { batchLastOffset, batchRecordCount, nextBatchAt } from '@ottla/protocol/records/batch.ts'
+import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records/batch.ts'
 import { EMPTY_LEASE, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
 import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition, Reader } from '../../partition/partition.ts'
+import type { DeletionBounds } from '../../partition/storage/removed-deletions.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'
@@ -60,20 +61,35 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
   target.found(null)
   const found = find(fetch, target.asked)
   if (typeof found === 'string') return failedResult(target, null, found, target.asked)
-  const { fetchOffset, logStartOffset } = target.asked
-  const isCopied = fetch.isFollower && fetchOffset === logStartOffset
-  const reading = isCopied ? readForCopy(fetch, found, target, bytesLeft) : readFound(fetch, found, target, bytesLeft)
+  const reading = (fetch.isFollower ? readForFollower : readFound)(fetch, found, target, bytesLeft)
   // A partition held back by the quota would wake the fetch at each append for nothing. `maxWaitMs` ends that wait.
   if (fetch.throttle?.hasHeldBack(found) !== true) target.found(found)
   return reading
 }
 
-/** The follower's log is empty. It is told up to where this log was compacted before the read: see `LeaderMarks`. */
-function readForCopy(fetch: PartitionFetch, found: Partition, target: SessionPartition, bytesLeft: number): Reading {
-  const compactedOffset = fetch.parts.partitions.compactedOffsetOf(found)
-  const told = (result: PartitionResult) => ({ ...result, response: { ...result.response, compactedOffset } })
+/** Adds what the follower must know about this log, as it was before the read: see `LeaderMarks`. */
+function readForFollower(
+  fetch: PartitionFetch,
+  found: Partition,
+  target: SessionPartition,
+  bytesLeft: number,
+): Reading {
+  const { fetchOffset, logStartOffset, cleanOffset } = target.asked
+  const isCopying = fetchOffset === logStartOffset || fetchOffset < cleanOffset
+  const bounds = isCopying ? fetch.parts.partitions.deletionBoundsOf(found) : null
+  const { recoveredEpoch } = found
   const reading = readFound(fetch, found, target, bytesLeft)
-  return reading instanceof Promise ? reading.then(told) : told(reading)
+  if (reading instanceof Promise) return reading.then((result) => describeLog(result, bounds, recoveredEpoch))
+  return describeLog(reading, bounds, recoveredEpoch)
+}
+
+function describeLog(result: PartitionResult, bounds: DeletionBounds | null, recoveredEpoch: number): PartitionResult {
+  const { response } = result
+  if (recoveredEpoch > 0) response.recoveredEpoch = recoveredEpoch
+  if (bounds === null) return result
+  response.compactedOffset = bounds.endOffset
+  response.cleanOffset = bounds.cleanOffset
+  return result
 }
 
 function readFound(fetch: PartitionFetch, found: Partition, target: SessionPartition, bytesLeft: number): Reading {
@@ -112,6 +128,7 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
   const { follower } = fetch.request
   if (follower === null || fetch.isObserved) return
   const { fetchOffset, logStartOffset } = target.asked
+  if (fetchOffset === logStartOffset) found.removedDeletions.copyBegins(follower)
   const { sentAfterMs } = fetch.request.session.partitions
   found.leaderRole?.observeFollower({ ...follower, fetchOffset, logStartOffset, sentAfterMs, claim: target })
 }
@@ -279,7 +296,7 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   if (!partition.log.isUsable || partition.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return null
-  return partition.hasRemovedDeletionsOf(follower.replicaId, asked) ? 'OFFSET_OUT_OF_RANGE' : null
+  return partition.hasRemovedDeletionsOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
 }
 
 function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {
@@ -363,13 +380,6 @@ function redirected(
 function readerOf({ isFollower, request }: PartitionFetch): Reader {
   if (isFollower) return 'follower'
   return request.readCommitted ? 'committed consumer' : 'consumer'
-}
-
-/** The offset after the last of these whole batches. */
-export function endOffsetOf(batches: Buffer): number {
-  let last = 0
-  for (let next = nextBatchAt(batches, 0); next < batches.length; next = nextBatchAt(batches, next)) last = next
-  return batchLastOffset(batches, last) + 1
 }
 
 /** The offset after the batches if none of them has a record. Null if one has, or if there are no batches. */

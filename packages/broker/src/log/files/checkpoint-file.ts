@@ -1,5 +1,5 @@
 /**
- * Owns the text checkpoints: the format that all of them share, and the six checkpoints of a log directory, which keep
+ * Owns the text checkpoints: the format that all of them share, and the seven checkpoints of a log directory, which keep
  * one offset for each partition.
  *
  * | line   | content                                                                        |
@@ -10,7 +10,7 @@
  *
  * Every line ends with a newline. Crash rule: a checkpoint is replaced as a whole, so it holds the old or the new
  * entries. Reading a file in another format throws a CheckpointError, because Ottla did not write it. If one of the
- * six offset checkpoints is damaged, it counts as empty and the broker logs it. The logs are then recovered from their
+ * seven offset checkpoints is damaged, it counts as empty and the broker logs it. The logs are then recovered from their
  * beginning, and start at their first segment.
  */
 import { assert } from '@ottla/base/assert.ts'
@@ -30,6 +30,8 @@ export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
 export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
 /** Below this offset deletions may be missing in the log. Ottla's own; Kafka and older versions of Ottla ignore the file. */
 export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
+/** The log has no record that a tombstone below this offset deletes, unless it has the tombstone. Ottla's own, too. */
+const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
  * Where the partition begins if only an object store has its oldest records. The log begins later then. Ottla's own; Kafka and older
@@ -170,7 +172,7 @@ export class OffsetCheckpoint {
 }
 
 /**
- * The six checkpoints of one log directory.
+ * The seven checkpoints of one log directory.
  *
  * Two rules hold for each log:
  * 1. Before it is truncated, the recovery point is durable at or below its new end, because the records that are appended
@@ -185,6 +187,7 @@ export class LogDirectoryCheckpoints {
   readonly highWatermarks: OffsetCheckpoint
   readonly cleanerOffsets: OffsetCheckpoint
   readonly removedDeletions: OffsetCheckpoint
+  readonly cleanOffsets: OffsetCheckpoint
   readonly remoteStarts: OffsetCheckpoint
 
   constructor(ports: CheckpointPorts, logDirectory: string) {
@@ -193,6 +196,7 @@ export class LogDirectoryCheckpoints {
     this.highWatermarks = OffsetCheckpoint.load(ports, logDirectory, HIGH_WATERMARK_NAME)
     this.cleanerOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEANER_OFFSET_NAME)
     this.removedDeletions = OffsetCheckpoint.load(ports, logDirectory, REMOVED_DELETIONS_NAME)
+    this.cleanOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEAN_OFFSET_NAME)
     this.remoteStarts = OffsetCheckpoint.load(ports, logDirectory, REMOTE_START_NAME)
   }
 
@@ -254,7 +258,7 @@ export class LogDirectoryCheckpoints {
   #all(): OffsetCheckpoint[] {
     return [
       ...[this.recoveryPoints, this.logStarts, this.highWatermarks],
-      ...[this.cleanerOffsets, this.removedDeletions, this.remoteStarts],
+      ...[this.cleanerOffsets, this.removedDeletions, this.cleanOffsets, this.remoteStarts],
     ]
   }
 }

@@ -168,6 +168,12 @@ export class ProducerStates {
     return Number.POSITIVE_INFINITY
   }
 
+  /** The first offset of the oldest transaction that was open at `offset`, which is not below the high watermark; Infinity if none was. */
+  firstOpenOffsetAt(offset: number): number {
+    const open = this.#ended.filter(({ markerOffset }) => markerOffset >= offset)
+    return open.reduce((first, { firstOffset }) => Math.min(first, firstOffset), this.firstUnstableOffset)
+  }
+
   /** Transactions whose marker may not be replicated yet. */
   get endingCount(): number {
     return this.#ended.length

@@ -34,12 +34,27 @@ export interface FollowingLog {
   /** Updates the high watermark from a fetch response without records. */
   observeLeader(leader: LeaderMarks): void
   /** Removes records that the leader does not have. Both logs agree at most up to this offset of this epoch (KIP-595). */
-  truncateToShared(end: { readonly epoch: number; readonly endOffset: number }): Promise<void>
+  truncateToShared(end: SharedEnd): Promise<void>
   /**
    * Called when the leader cannot continue this log: cuts it to the leader's end if it is longer, or begins it anew at the
    * leader's start.
    */
-  resetTo(leader: { readonly startOffset: number; readonly endOffset: number }): Promise<void>
+  resetTo(leader: LeaderRange): Promise<void>
+}
+
+interface LeaderHistory {
+  /** See lost-records.ts. Default, and from versions that do not report it: −1. */
+  readonly recoveredEpoch?: number
+}
+
+export interface SharedEnd extends LeaderHistory {
+  readonly epoch: number
+  readonly endOffset: number
+}
+
+export interface LeaderRange extends LeaderHistory {
+  readonly startOffset: number
+  readonly endOffset: number
 }
 
 export interface FetchPosition {
@@ -47,19 +62,19 @@ export interface FetchPosition {
   /** −1 if the epoch of the last record is not known. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number
-  /**
-   * See `RemovedDeletions`. This replica has no record that a deletion below the offset deletes, unless it has the deletion. −1 if the
-   * topic is not compacted. Versions that do not say it send −1, too.
-   */
-  readonly removedDeletionsEnd: number
+  /** See `DeletionBounds`. −1 if the topic is not compacted, and from versions that do not report it. */
+  readonly cleanOffset: number
+  /** Where the oldest open transaction begins. Missing or −1 if there is none, or if the log cannot lack markers. */
+  readonly firstOpenOffset?: number
 }
 
-export interface LeaderMarks {
+export interface LeaderMarks extends LeaderHistory {
   readonly highWatermark: number
   readonly logStartOffset: number
   /**
-   * The leader's log is compacted below this offset, and so has no record that a deletion below it deletes. Only for a follower
-   * whose log is empty. Otherwise, and from versions that do not say it, −1.
+   * The `DeletionBounds` of the leader's log: its `endOffset`, and its `cleanOffset`. Only for a follower whose log is empty, or ends
+   * below its own `cleanOffset`. Otherwise, and from versions that do not report them, −1.
    */
   readonly compactedOffset?: number
+  readonly cleanOffset?: number
 }

@@ -3,25 +3,27 @@ import { test } from 'node:test'
 import { assignOffset, sealCrc } from '@ottla/protocol/records/batch.ts'
 import { DEFAULT_LOG_SETTINGS } from '../../log/settings.ts'
 import { LogFixture, readBatches, testBatch } from '../../log/testing.ts'
+import { RemovedDeletions } from '../storage/removed-deletions.ts'
+import { TruncatedRecords } from '../storage/truncated-records.ts'
 import { type FollowerHost, FollowerRole } from './follower-role.ts'
 
 const NO_MARKS = { highWatermark: 0, logStartOffset: 0 }
 
 /** A follower's log whose syncs the test holds. */
-async function world(options: { writeCaching?: boolean } = {}) {
+async function world(options: { writeCaching?: boolean; rules?: Partial<FollowerHost['rules']> } = {}) {
   const writeCaching = options.writeCaching ?? false
   const parts = new LogFixture({ settings: { ...DEFAULT_LOG_SETTINGS, writeCaching } })
   const log = await parts.finished(parts.open())
   const told: string[] = []
-  const copies: number[] = []
   parts.observer.lowerCheckpoints = async (offset) => void told.push(`checkpoints ${offset}`)
   const follows = { is: true }
   const host: FollowerHost & { highWatermark: number } = {
+    topicId: 'T',
     topicName: 't',
     index: 0,
     log,
     logger: parts.logger,
-    work: { underWay: null },
+    work: { underWay: null, recoveredEpoch: null },
     highWatermark: 0,
     leaderEpoch: 5,
     advanceHighWatermark: (offset) => {
@@ -37,8 +39,10 @@ async function world(options: { writeCaching?: boolean } = {}) {
     },
     historyBelow: () => null,
     leaderStartsAt: () => {},
-    removedDeletionsEnd: -1,
-    copies: (offset) => void copies.push(offset),
+    rules: { compacted: false, isMirror: false, mayLoseRecords: false, ...options.rules },
+    removedDeletions: new RemovedDeletions({ endOffset: 0, cleanOffset: 0 }),
+    saveCleanOffset: async (offset) => void told.push(`clean ${offset}`),
+    truncatedRecords: new TruncatedRecords(parts, '/data'),
     follows: () => follows.is,
   }
   const role = new FollowerRole(host)
@@ -50,7 +54,7 @@ async function world(options: { writeCaching?: boolean } = {}) {
   const append = async (from: number, count: number, leaderEpoch: number): Promise<void> => {
     await parts.finished(role.appendFetched([fetched(from, count, leaderEpoch)], NO_MARKS))
   }
-  return { parts, log, host, role, told, copies, fetched, append, follows }
+  return { parts, log, host, role, told, fetched, append, follows }
 }
 
 test('a log may be fetched from its end once all of it is synced', async () => {
@@ -67,7 +71,7 @@ test('a log may be fetched from its end once all of it is synced', async () => {
     fetchOffset: 3,
     lastFetchedEpoch: 5,
     logStartOffset: 0,
-    removedDeletionsEnd: -1,
+    cleanOffset: -1,
   })
 })
 
@@ -108,15 +112,102 @@ test('the high watermark and the log start follow the leader’s, within the log
   assert.deepEqual(told, ['start 2'])
 })
 
-test('a log that begins empty is a copy of what the leader had compacted then', async () => {
-  const marks = { highWatermark: 16, logStartOffset: 0 }
-  const { parts, role, copies, fetched } = await world()
-  await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, compactedOffset: 9 }))
-  await parts.finished(role.appendFetched([fetched(4, 4, 0)], { ...marks, compactedOffset: -1 }))
-  assert.deepEqual(copies, [9])
-  const older = await world()
-  await older.parts.finished(older.role.appendFetched([fetched(0, 4, 0)], { ...marks, compactedOffset: -1 }))
-  assert.deepEqual(older.copies, [16], 'the leader runs a version that does not say it')
+test('a log that begins empty takes over both bounds of its leader, and the safe value for one that is not reported', async () => {
+  for (const [reported, bounds] of [
+    [{ compactedOffset: 9, cleanOffset: 6 }, [9, 6]],
+    [{ compactedOffset: 9 }, [9, 9]],
+    [{}, [16, 0]],
+  ] as const) {
+    const { parts, role, host, fetched } = await world({ rules: { compacted: true } })
+    const marks = { highWatermark: 16, logStartOffset: 0 }
+    await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, ...reported }))
+    await parts.finished(role.appendFetched([fetched(4, 4, 0)], marks))
+    assert.deepEqual([host.removedDeletions.endOffset, role.fetchPosition.cleanOffset], bounds)
+  }
+})
+
+test('a copy that continues from a leader that has compacted less lowers its clean offset first', async () => {
+  const { parts, log, role, told, fetched } = await world({ rules: { compacted: true } })
+  const marks = { highWatermark: 16, logStartOffset: 0, compactedOffset: 9 }
+  await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, cleanOffset: 9 }))
+  for (const endOffset of [4, 8]) {
+    await parts.finished(role.appendFetched([fetched(4, 4, 0)], { ...marks, cleanOffset: 2 }))
+    assert.deepEqual([log.logEndOffset, role.fetchPosition.cleanOffset, told], [endOffset, 2, ['clean 2']])
+  }
+})
+
+/** A follower with the offsets 0 to 7 of epoch 3, in batches of two. */
+async function filled(highWatermark: number, rules: Partial<FollowerHost['rules']> = {}) {
+  const one = await world({ rules })
+  for (const from of [0, 2, 4, 6]) await one.append(from, 2, 3)
+  one.host.highWatermark = highWatermark
+  const truncate = (recoveredEpoch = 0) =>
+    one.parts.finished(one.role.truncateToShared({ epoch: 3, endOffset: 4, recoveredEpoch }))
+  const reasons = () =>
+    Object.entries(one.host.truncatedRecords.bytes()).flatMap(([name, bytes]) => (bytes > 0 ? [name] : []))
+  return { ...one, truncate, reasons }
+}
+
+const SAVED = '/data/.ottla_truncated/committed/t-0/00000000000000000004-8-3-T.log'
+
+test('committed records are durable in a copy before they are truncated, and the metric shows it until it is removed', async () => {
+  const { parts, log, fetched, truncate, reasons } = await filled(6)
+  await truncate()
+  assert.equal(log.logEndOffset, 4)
+  parts.disk.crash()
+  const bytes = Buffer.concat([fetched(4, 2, 3), fetched(6, 2, 3)])
+  assert.deepEqual(parts.disk.readFile(SAVED), bytes)
+  const { level, fields } = parts.logger.lines.at(-1)!
+  const place = { topic: 't', partition: 0, offset: 4, endOffset: 8, highWatermark: 6, path: SAVED }
+  assert.deepEqual([level, fields], ['error', place])
+  assert.equal(new TruncatedRecords(parts, '/data').bytes().committed, bytes.length)
+  assert.deepEqual(reasons(), ['committed'])
+  parts.disk.remove(SAVED)
+  assert.deepEqual(reasons(), [])
+})
+
+test('records above the high watermark are saved only if a later leader began with a log from its disk', async () => {
+  for (const [recoveredEpoch, rules, expected] of [
+    [3, {}, []],
+    [4, {}, ['possibly-committed']],
+    [4, { mayLoseRecords: true }, ['unclean-election']],
+    [4, { isMirror: true }, []],
+  ] as const) {
+    const { log, truncate, reasons } = await filled(4, rules)
+    await truncate(recoveredEpoch)
+    assert.deepEqual([log.logEndOffset, reasons()], [4, expected])
+  }
+})
+
+test('a log is not truncated while its committed records cannot be saved, or if the replica leads meanwhile', async () => {
+  const { parts, log, truncate, reasons, follows } = await filled(6)
+  parts.disk.capacityBytes = 1024 * 1024
+  await assert.rejects(truncate(), /saving its records failed/)
+  parts.disk.capacityBytes = Number.MAX_SAFE_INTEGER
+  const truncating = truncate()
+  follows.is = false
+  await truncating
+  assert.deepEqual([log.logEndOffset, reasons()], [8, []])
+})
+
+test('a reset saves a log that its leader lacks, but not one that the leader has deleted', async () => {
+  const behind = await filled(8)
+  await behind.parts.finished(behind.role.resetTo({ startOffset: 100, endOffset: 120, recoveredEpoch: 5 }))
+  assert.deepEqual(behind.reasons(), [])
+  const ahead = await filled(8)
+  ahead.log.changes.advanceLogStartOffset(4)
+  await ahead.parts.finished(ahead.role.resetTo({ startOffset: 0, endOffset: 2 }))
+  assert.deepEqual([ahead.log.logEndOffset, ahead.parts.disk.exists(SAVED)], [0, true])
+})
+
+test('the size of many copies is found in several steps', async () => {
+  const { parts, host } = await world()
+  for (let index = 0; index < 400; index++) {
+    parts.disk.makeDirectory(`/data/.ottla_truncated/committed/t-${index}`)
+    parts.disk.replaceFile(`/data/.ottla_truncated/committed/t-${index}/0.log`, Buffer.alloc(1))
+  }
+  const sizes = [1, 2, 3].map(() => host.truncatedRecords.bytes().committed)
+  assert.deepEqual(sizes, [250, 400, 400])
 })
 
 test('a log is truncated to the last offset that both logs share, after its checkpoints were lowered', async () => {
@@ -141,7 +232,7 @@ test('a log that starts above the last shared offset is reset to it, without a g
     fetchOffset: 2,
     lastFetchedEpoch: -1,
     logStartOffset: 2,
-    removedDeletionsEnd: -1,
+    cleanOffset: -1,
   })
   await append(2, 6, 2)
   assert.deepEqual([log.logStartOffset, log.logEndOffset], [2, 8])

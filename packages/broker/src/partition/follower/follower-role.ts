@@ -7,7 +7,6 @@
  * that is no longer followed does nothing.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import {
   BATCH_INCOMPLETE,
@@ -19,17 +18,16 @@ import {
   checkCrc,
   nextBatchAt,
 } from '@ottla/protocol/records/batch.ts'
-import type { Log } from '../../log/log.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 import type { History } from '../remote/remote-records.ts'
-import type { FetchPosition, FollowingLog, LeaderMarks } from './followed-partition.ts'
+import type { RemovedDeletions } from '../storage/removed-deletions.ts'
+import { unlessFailing } from '../storage/unless-failing.ts'
+import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
+import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'
 
-export interface FollowerHost extends WithProbes {
-  readonly topicName: string
-  readonly index: number
+export interface FollowerHost extends WithProbes, TruncatingReplica {
   /** Epoch of the current leader. */
   readonly leaderEpoch: number
-  readonly log: Log
   /** Where the partition begins: with tiered storage, that may be below the start of the log. */
   readonly logStartOffset: number
   /**
@@ -39,19 +37,16 @@ export interface FollowerHost extends WithProbes {
   historyBelow(offset: number): Promise<History | null> | null
   /** The leader's partition begins there. */
   leaderStartsAt(offset: number): void
-  readonly logger: Logger
   readonly work: FollowerWork
-  readonly highWatermark: number
   /** Only raises the high watermark; `truncated` lowers it. */
   advanceHighWatermark(offset: number): void
   /** The log was truncated, or begins anew. */
   truncated(): void
   /** Moves the log start. When it resolves, the new start is durable and the segments below it may be deleted. */
   advanceLogStart(offset: number): Promise<void>
-  /** See `FetchPosition`. */
-  readonly removedDeletionsEnd: number
-  /** This log begins as a copy of the leader's, in which compaction may have removed any deletion below the offset. */
-  copies(compactedOffset: number): void
+  readonly removedDeletions: RemovedDeletions
+  /** Resolves when the new value is durable. Rejects with DiskError. */
+  saveCleanOffset(offset: number): Promise<void>
   /** Whether the partition still has this role. */
   follows(role: FollowerRole): boolean
 }
@@ -60,6 +55,8 @@ export interface FollowerHost extends WithProbes {
 export interface FollowerWork {
   /** A truncation, or a move of the log start, that has begun for this role or an earlier one. Never rejects. */
   underWay: Promise<void> | null
+  /** See lost-records.ts. Null until the log has caught up with a leader, or has led. */
+  recoveredEpoch: number | null
 }
 
 export class FollowerRole implements FollowingLog {
@@ -86,10 +83,14 @@ export class FollowerRole implements FollowingLog {
 
   /** For a log that `isSettled`: its end is also the end of what is synced. */
   get fetchPosition(): FetchPosition {
-    const { log, logStartOffset, removedDeletionsEnd } = this.#host
+    const { log, logStartOffset, removedDeletions, rules } = this.#host
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
-    return { fetchOffset, lastFetchedEpoch, logStartOffset, removedDeletionsEnd }
+    const cleanOffset = rules.compacted ? removedDeletions.cleanOffset : -1
+    const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset }
+    if (!rules.compacted || removedDeletions.endOffset === 0) return position
+    const firstOpenOffset = unlessFailing(() => log.producers.firstUnstableOffset) ?? Infinity
+    return firstOpenOffset < fetchOffset ? { ...position, firstOpenOffset } : position
   }
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
@@ -97,12 +98,11 @@ export class FollowerRole implements FollowingLog {
     // The records are fetched again, from the log's new end.
     if (this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
+    if (!wasEmpty && this.#isCleanerThan(leader)) return this.#alone(() => this.#lowerCleanOffset(leader.cleanOffset!))
     if (this.#isEmptyInside(records[0])) await this.#beginWith(records)
     else for (const buffer of records) this.#appendAll(buffer)
     if (records.length > 0) probes?.reach('follower.appended')
-    // Where the leader does not say it, everything committed may be compacted.
-    const { compactedOffset = -1, highWatermark } = leader
-    if (wasEmpty) this.#host.copies(compactedOffset >= 0 ? compactedOffset : highWatermark)
+    if (wasEmpty && records.length > 0) this.#beginCopy(leader)
     await this.settled()
     if (!this.#host.follows(this)) return
     this.observeLeader(leader)
@@ -112,41 +112,76 @@ export class FollowerRole implements FollowingLog {
     }
   }
 
-  observeLeader({ highWatermark, logStartOffset }: LeaderMarks): void {
-    this.#host.leaderStartsAt(logStartOffset)
-    const { logEndOffset } = this.#host.log
-    this.hasCommitted = logEndOffset >= highWatermark
-    this.#host.advanceHighWatermark(Math.min(highWatermark, logEndOffset))
-  }
-
-  truncateToShared(end: { readonly epoch: number; readonly endOffset: number }): Promise<void> {
-    return this.#alone(() => {
-      const { log, highWatermark } = this.#host
-      // The largest epoch that both logs may have. In this log it may end earlier than in the leader's, or be a smaller
-      // epoch.
-      const own = log.leaderEpochs.endOffsetFor(end.epoch, log.logEndOffset)
-      return this.#truncateTo(Math.min(end.endOffset, own?.endOffset ?? highWatermark, log.logEndOffset))
+  /**
+   * A leader that reports no bound may lack any committed deletion. One that reports only the upper bound takes it for both, and would
+   * restart a copy with a lower `cleanOffset` indefinitely.
+   */
+  #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
+    if (!this.#host.rules.compacted) return
+    this.#host.removedDeletions.copiedFrom({
+      endOffset: compactedOffset >= 0 ? compactedOffset : highWatermark,
+      cleanOffset: cleanOffset >= 0 ? cleanOffset : Math.max(0, compactedOffset),
     })
   }
 
-  resetTo(leader: { readonly startOffset: number; readonly endOffset: number }): Promise<void> {
+  /** Whether the copy continues from a leader that has compacted less than the one from which it began. */
+  #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
+    const { log, removedDeletions } = this.#host
+    return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedDeletions.cleanOffset
+  }
+
+  /** The lower value must be durable before records of that leader are appended. They are fetched again. */
+  async #lowerCleanOffset(cleanOffset: number): Promise<void> {
+    const { removedDeletions } = this.#host
+    const { endOffset, cleanOffset: before } = removedDeletions
+    removedDeletions.copiedFrom({ endOffset, cleanOffset })
+    await this.#host.saveCleanOffset(cleanOffset).catch((error: unknown) => {
+      if (this.#host.follows(this)) removedDeletions.copiedFrom({ endOffset, cleanOffset: before })
+      throw error
+    })
+  }
+
+  observeLeader({ highWatermark, logStartOffset, recoveredEpoch = -1 }: LeaderMarks): void {
+    const { log, work } = this.#host
+    this.#host.leaderStartsAt(logStartOffset)
+    this.hasCommitted = log.logEndOffset >= highWatermark
+    if (this.hasCommitted || work.recoveredEpoch !== null) {
+      work.recoveredEpoch = Math.max(work.recoveredEpoch ?? -1, recoveredEpoch)
+    }
+    this.#host.advanceHighWatermark(Math.min(highWatermark, log.logEndOffset))
+  }
+
+  truncateToShared({ epoch, endOffset, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
     return this.#alone(() => {
+      const { log, highWatermark, rules } = this.#host
+      // The largest epoch that both logs may have. In this log it may end earlier than in the leader's, or be a smaller
+      // epoch.
+      const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
+      const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
+      // A leader that has copied a compacted log does not know the epochs whose records were all replaced.
+      return this.#truncate({ offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch })
+    })
+  }
+
+  resetTo({ startOffset, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
+    return this.#alone(async () => {
       const { log, leaderEpoch } = this.#host
-      if (log.leaderEpochs.latestEpoch > leaderEpoch) {
-        this.#tell(
-          'The files of a replica were copied from another cluster, and its leader does not have them: the replica begins anew with what the leader has. To bring a log in, copy it to the only replica',
-          leader.startOffset,
-        )
-        return this.#beginAt(leader.startOffset)
+      const isForeign = log.leaderEpochs.latestEpoch > leaderEpoch
+      if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
+        return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
-      if (log.logEndOffset > leader.endOffset && leader.endOffset >= log.logStartOffset) {
-        return this.#truncateTo(leader.endOffset)
-      }
+      // Otherwise the leader has deleted or compacted what this log has, or sends it again.
+      const isLacked = isForeign || log.logEndOffset > endOffset
+      const whole = { offset: log.logStartOffset, recoveredEpoch: isForeign ? Infinity : recoveredEpoch }
+      if (isLacked) await this.#saveLost(whole)
+      if (!this.#host.follows(this)) return
       this.#tell(
-        'A replica copies its partition anew, because its leader has removed what would come next: there is nothing to do',
-        leader.startOffset,
+        isForeign
+          ? 'The files of a replica were copied from another cluster, and its leader does not have them: the replica begins anew with what the leader has. To bring a log in, copy it to the only replica'
+          : 'A replica copies its partition anew, because its leader has removed what would come next: there is nothing to do',
+        startOffset,
       )
-      return this.#beginAt(leader.startOffset)
+      return this.#beginAt(startOffset)
     })
   }
 
@@ -194,14 +229,19 @@ export class FollowerRole implements FollowingLog {
     this.#host.truncated()
   }
 
-  async #truncateTo(target: number): Promise<void> {
+  /** Null if there is nothing to save. Otherwise the partition may have another role afterwards. */
+  #saveLost(truncation: Truncation): Promise<void> | null {
+    const reason = lossOf(this.#host, truncation)
+    const isWanted = (): boolean => this.#host.follows(this)
+    return reason && saveLostRecords(this.#host, { offset: truncation.offset, reason, isWanted })
+  }
+
+  async #truncate(truncation: Truncation): Promise<void> {
     const { log } = this.#host
-    if (target < this.#host.highWatermark) {
-      this.#tell(
-        'Truncated a log below its high watermark: its leader was elected uncleanly, and acknowledged records are lost',
-        target,
-      )
-    }
+    const target = truncation.offset
+    const saving = this.#saveLost(truncation)
+    if (saving !== null) await saving
+    if (!this.#host.follows(this)) return
     // Retention has deleted everything that both logs share. Truncating to the log's start would leave a gap below it.
     if (target < log.logStartOffset) return this.#beginAt(target)
     this.#host.probes?.reach('follower.truncating')

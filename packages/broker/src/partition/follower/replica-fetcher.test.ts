@@ -56,7 +56,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   get fetchPosition() {
     this.looks++
     const { end, startOffset, leaderEpoch } = this
-    return { fetchOffset: end, lastFetchedEpoch: leaderEpoch, logStartOffset: startOffset, removedDeletionsEnd: -1 }
+    return { fetchOffset: end, lastFetchedEpoch: leaderEpoch, logStartOffset: startOffset, cleanOffset: -1 }
   }
 
   async settled(): Promise<void> {

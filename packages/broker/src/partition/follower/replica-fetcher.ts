@@ -283,23 +283,25 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   /** Null if there is nothing to wait for. */
   #handlePartition(followed: Followed, answer: PartitionAnswer): Promise<void> | null {
-    const { divergingEpoch, highWatermark, logStartOffset, compactedOffset } = answer
+    const { divergingEpoch, logStartOffset, recoveredEpoch } = answer
     if (answer.errorCode !== 0) return this.#refused(followed.partition, answer)
     const { followerRole } = followed.partition
-    if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) return followerRole.truncateToShared(divergingEpoch)
+    if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) {
+      return followerRole.truncateToShared({ ...divergingEpoch, recoveredEpoch })
+    }
     if (answer.records !== null && answer.records.length > 0) {
       this.#followed.countThrottled(followed, answer.records.length)
-      return followerRole.appendFetched([answer.records], { highWatermark, logStartOffset, compactedOffset })
+      return followerRole.appendFetched([answer.records], answer)
     }
     // DeleteRecords may have moved the leader's log start, even if there are no new records.
     if (logStartOffset > followerRole.fetchPosition.logStartOffset) {
-      return followerRole.appendFetched([], { highWatermark, logStartOffset })
+      return followerRole.appendFetched([], answer)
     }
-    followerRole.observeLeader({ highWatermark, logStartOffset })
+    followerRole.observeLeader(answer)
     return null
   }
 
-  async #refused(partition: FollowedPartition, { errorCode }: PartitionAnswer): Promise<void> {
+  async #refused(partition: FollowedPartition, { errorCode, recoveredEpoch }: PartitionAnswer): Promise<void> {
     const name = errorName(errorCode)
     const { topicName: topic, index, leaderEpoch } = partition
     const fields = { topic, partition: index, leaderEpoch, leader: this.#options.leaderId, error: name }
@@ -308,14 +310,14 @@ export class ReplicaFetcher implements AsyncDisposable {
         'The leader cannot continue the log of this replica: the replica is cut, or copies the partition anew',
         fields,
       )
-      return this.#resetToLeader(partition)
+      return this.#resetToLeader(partition, recoveredEpoch)
     }
     if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE') {
       this.#options.logger.info(
         'The object store has what this replica lacks: it copies the rest from its leader',
         fields,
       )
-      return this.#resetToLeader(partition)
+      return this.#resetToLeader(partition, recoveredEpoch)
     }
     // The connection began before this broker knew that the leader controls access, so it brought no proof (peer-network.ts).
     if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader takes this broker for a client')
@@ -323,14 +325,14 @@ export class ReplicaFetcher implements AsyncDisposable {
     throw new RefusedError()
   }
 
-  async #resetToLeader(partition: FollowedPartition): Promise<void> {
+  async #resetToLeader(partition: FollowedPartition, recoveredEpoch: number): Promise<void> {
     const { leaderEpoch } = partition
     this.#resetCount++
     const [startOffset, endOffset] = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
     // The partition may follow another leader by now, to which these offsets do not apply.
     const isFollowed = this.#followed.get(partition)?.partition === partition
     if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
-    await partition.followerRole.resetTo({ startOffset, endOffset })
+    await partition.followerRole.resetTo({ startOffset, endOffset, recoveredEpoch })
   }
 
   async #leaderOffsets(partition: FollowedPartition): Promise<[start: number, end: number]> {

@@ -11,7 +11,7 @@ const entry = (index: number, fetchOffset: number): SessionEntry => ({
   fetchOffset,
   lastFetchedEpoch: 3,
   logStartOffset: 0,
-  removedDeletionsEnd: -1,
+  cleanOffset: -1,
   highWatermark: 0,
   bytesMax: 1000,
 })

@@ -143,7 +143,8 @@ function isSame(told: SessionEntry | undefined, entry: SessionEntry): boolean {
     told.currentLeaderEpoch === entry.currentLeaderEpoch &&
     told.lastFetchedEpoch === entry.lastFetchedEpoch &&
     told.logStartOffset === entry.logStartOffset &&
-    told.removedDeletionsEnd === entry.removedDeletionsEnd &&
+    told.cleanOffset === entry.cleanOffset &&
+    told.firstOpenOffset === entry.firstOpenOffset &&
     told.highWatermark === entry.highWatermark &&
     told.bytesMax === entry.bytesMax
   )

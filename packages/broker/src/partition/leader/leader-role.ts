@@ -199,6 +199,11 @@ export class LeaderRole {
     return this.#highWatermark.offset < this.#term.epochStartOffset
   }
 
+  /** A follower that has fetched up to this offset may join the ISR. */
+  get joinOffset(): number {
+    return Math.max(this.#highWatermark.offset, this.#term.epochStartOffset)
+  }
+
   /** The lowest log start of all replicas that are live or can be elected; −1 while the start of one of them is not known. */
   get lowWatermark(): number {
     return this.#term.lowWatermark(this.#logStartOffset(), this.#cluster.brokers)
@@ -504,7 +509,10 @@ export class LeaderRole {
 
   /** Whether a replica out of sync has got further lately. */
   get isAnyCatchingUp(): boolean {
-    return this.#term.isAnyCatchingUp(this.#clock.monotonicMs())
+    return this.#term.isAnyCatchingUp(
+      this.#clock.monotonicMs(),
+      this.#cluster.probes?.knob('cleaner.catch-up-pause-ms'),
+    )
   }
 
   /**

@@ -320,9 +320,9 @@ export class LeaderTerm {
   }
 
   /** Whether a follower out of sync has got further lately. */
-  isAnyCatchingUp(nowMs: number): boolean {
+  isAnyCatchingUp(nowMs: number, pauseMsMax = CATCH_UP_PAUSE_MS_MAX): boolean {
     for (const [id, { movedMs }] of this.#followers) {
-      if (nowMs - movedMs < CATCH_UP_PAUSE_MS_MAX && !this.#set.isr.includes(id)) return true
+      if (nowMs - movedMs < pauseMsMax && !this.#set.isr.includes(id)) return true
     }
     return false
   }

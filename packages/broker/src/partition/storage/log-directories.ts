@@ -14,6 +14,7 @@
  * | `.ottla-probe`         | written and removed to test whether a failed directory works again  |
  * | `.ottla_logs`          | see log/log-summaries-file.ts; written and removed with the marker  |
  * | `.ottla_journal_*`     | see log/journal/journal-format.ts; none after a clean stop          |
+ * | `.ottla_truncated`     | see truncated-records.ts                                            |
  * | `*-offset-checkpoint`  | see log/checkpoint-file.ts                                          |
  *
  * Crash rule: a start removes the marker durably before it writes anything else, and a clean stop writes it last. So the
@@ -36,6 +37,7 @@ import {
   writeLogSummaries,
 } from '../../log/recovery/log-summaries-file.ts'
 import { type MetaProperties, RESERVATION, readMetaProperties, reservedProperties } from './meta-properties.ts'
+import { TruncatedRecords } from './truncated-records.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'
 
 const LOCK = '.lock'
@@ -84,6 +86,7 @@ export class LogDirectory {
   /** The generation of the data when this process opened the directory; 0 if none was noted. */
   readonly generation: number
   readonly checkpoints: LogDirectoryCheckpoints
+  readonly truncatedRecords: TruncatedRecords
   /** Whether the file system takes `Orders-0` and `orders-0` for the same name, as macOS and Windows do. */
   readonly ignoresCase: boolean
   /**
@@ -123,6 +126,7 @@ export class LogDirectory {
     this.#isJournalStale = this.wasCleanlyStopped || (properties.nodeId !== undefined && properties.reservation === '')
     this.generation = generationIn(disk, path)
     this.checkpoints = new LogDirectoryCheckpoints({ disk, syncs }, path)
+    this.truncatedRecords = new TruncatedRecords({ disk, syncs }, path)
     if (this.wasCleanlyStopped) this.remembered = readLogSummaries(disk, path)
   }
 

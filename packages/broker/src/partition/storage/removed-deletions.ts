@@ -1,49 +1,83 @@
 /**
- * Owns up to which offset a log may lack deletions: tombstones, and markers of transactions without records. Compaction has removed
- * them here, or in the log that this one was copied from. The records that they delete are gone, too.
+ * Owns what is known about the tombstones and transaction markers that compaction has removed from a log, here or in the log that it
+ * was copied from. A replica that missed one of them would keep a deleted key or an open transaction, so it must copy the log again.
  *
- * A replica that still has such records, and was away when they were deleted, would never hear of their deletion. So it has to copy
- * the log from its start.
+ * There are two bounds. They differ where one is not known exactly, and each then errs in its safe direction.
  */
+
+export interface DeletionBounds {
+  /** An upper bound: the log has all tombstones and markers from this offset on. While it is copied, this may be beyond its end. */
+  readonly endOffset: number
+  /**
+   * A lower bound: the log has no record that a tombstone below this offset deletes, unless it has the tombstone. This says nothing
+   * about markers, because a committed record needs its marker until a later record replaces it.
+   */
+  readonly cleanOffset: number
+}
 
 /** How far a replica has copied the log; see `FetchPosition`. */
 interface CopiedRange {
   readonly fetchOffset: number
   readonly logStartOffset: number
-  readonly removedDeletionsEnd: number
+  readonly cleanOffset: number
 }
 
-export class RemovedDeletions {
-  #endOffset: number
+export interface ReplicaProcess {
+  readonly replicaId: number
+  readonly brokerEpoch: number
+}
 
-  constructor(endOffset: number) {
+export class RemovedDeletions implements DeletionBounds {
+  #endOffset: number
+  #cleanOffset: number
+  /** The broker epochs of the replicas whose logs were empty in this leader epoch, by id. Null while there are none. */
+  #copiers: Map<number, number> | null = null
+
+  constructor({ endOffset, cleanOffset }: DeletionBounds) {
     this.#endOffset = endOffset
+    this.#cleanOffset = Math.min(cleanOffset, endOffset)
   }
 
-  /** While the log is copied, this may be beyond its end. */
   get endOffset(): number {
     return this.#endOffset
   }
+  get cleanOffset(): number {
+    return this.#cleanOffset
+  }
 
-  /** Compaction removes deletions below this offset from now on. */
+  /** Compaction removes deletions below this offset from now on. It has removed the records that they delete before. */
   removedBelow(offset: number): void {
     this.#endOffset = Math.max(this.#endOffset, offset)
+    this.#cleanOffset = Math.max(this.#cleanOffset, offset)
   }
 
-  /** The log ends at `offset`, or is about to be cut there. What is appended from now on has all its deletions. */
+  /** The log is about to be truncated to `offset`, or a leader epoch of this broker begins there. */
   logEndsAt(offset: number): void {
     this.#endOffset = Math.min(this.#endOffset, offset)
+    this.#cleanOffset = Math.min(this.#cleanOffset, offset)
+    this.#copiers = null
   }
 
-  /** The log begins as a copy of another one, which may lack any deletion below `offset`. */
-  copiedFrom(offset: number): void {
-    this.#endOffset = offset
+  /** The log continues as a copy of one with these bounds. */
+  copiedFrom({ endOffset, cleanOffset }: DeletionBounds): void {
+    this.#endOffset = endOffset
+    this.#cleanOffset = Math.min(cleanOffset, endOffset)
   }
 
-  /** Whether a replica out of sync may have records whose deletions were removed here before it got them. */
-  areMissedBy({ fetchOffset, logStartOffset, removedDeletionsEnd }: CopiedRange): boolean {
-    if (Math.max(fetchOffset, removedDeletionsEnd) >= this.#endOffset) return false
-    // −1: the replica cannot say that its log is a copy without them, and would begin anew for ever.
-    return removedDeletionsEnd >= 0 && fetchOffset !== logStartOffset
+  /** A follower with an empty log has fetched from this leader. */
+  copyBegins({ replicaId, brokerEpoch }: ReplicaProcess): void {
+    if (this.#cleanOffset === this.#endOffset) return
+    this.#copiers ??= new Map()
+    this.#copiers.set(replicaId, brokerEpoch)
+  }
+
+  /** Whether a replica out of sync may have records whose tombstones were removed here before it got them. */
+  areMissedBy({ replicaId, brokerEpoch }: ReplicaProcess, copied: CopiedRange): boolean {
+    const { fetchOffset, logStartOffset, cleanOffset } = copied
+    // A replica that has all its records from this log can miss only what was removed since, which has raised the lower bound.
+    const isOwnCopy = this.#copiers?.get(replicaId) === brokerEpoch
+    if (Math.max(fetchOffset, cleanOffset) >= (isOwnCopy ? this.#cleanOffset : this.#endOffset)) return false
+    // −1: the replica's version cannot report that its log is a clean copy, so it would restart indefinitely.
+    return cleanOffset >= 0 && fetchOffset !== logStartOffset
   }
 }

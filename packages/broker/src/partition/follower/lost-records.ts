@@ -1,0 +1,72 @@
+/**
+ * Decides whether the records that a follower is about to truncate may have been committed, and saves them if so
+ * (storage/truncated-records.ts).
+ *
+ * The follower's high watermark is only a lower bound of what was committed: it lags by one fetch, and after a crash by one checkpoint.
+ * But a leader of a clean election lacks committed records only if they were lost from a disk. So replicas pass on the *recovered epoch*:
+ * the latest leader epoch whose leader began with a log that it had opened from its disk, and had not caught up with another leader since.
+ * Records of earlier epochs that the leader lacks may have been committed. An ordinary failover does not change the recovered epoch.
+ */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Log } from '../../log/log.ts'
+import type { LossReason, TruncatedRecords } from '../storage/truncated-records.ts'
+
+export interface TruncatingReplica {
+  readonly topicId: string
+  readonly topicName: string
+  readonly index: number
+  readonly log: Log
+  readonly highWatermark: number
+  /** See `PartitionRules`. */
+  readonly rules: { readonly compacted: boolean; readonly isMirror: boolean; readonly mayLoseRecords: boolean }
+  readonly truncatedRecords: TruncatedRecords
+  readonly logger: Logger
+}
+
+export interface Truncation {
+  /** The log is truncated to this offset. */
+  readonly offset: number
+  /** The leader lacks the follower's records from this offset on. Default: `offset`. */
+  readonly lackedOffset?: number
+  /** Of the leader; −1 if its version does not report it. */
+  readonly recoveredEpoch: number
+}
+
+const MESSAGES: { readonly [reason in LossReason]: string } = {
+  committed:
+    'Saved committed records that the leader lacks, before truncating them. Unless an operator has forced an unclean election, a disk has lost data. Read them with ottla log dump, and produce them again',
+  'possibly-committed':
+    'Saved records that the leader lacks after its restart, before truncating them. They may have been committed. Read them with ottla log dump, and produce them again if they were',
+  'unclean-election':
+    'Saved records that the leader lacks, before truncating them. The topic allows unclean elections. Read them with ottla log dump, or delete the file',
+}
+
+/** Resolves when the log may be truncated, or when `isWanted` has returned false. Rejects if the records cannot be saved. */
+export async function saveLostRecords(
+  replica: TruncatingReplica,
+  truncation: { readonly offset: number; readonly reason: LossReason; readonly isWanted: () => boolean },
+): Promise<void> {
+  const { reason } = truncation
+  const { topicId, topicName, index, log, highWatermark, logger } = replica
+  const offset = Math.max(truncation.offset, log.logStartOffset)
+  const fields = { topic: topicName, partition: index, offset, endOffset: log.logEndOffset, highWatermark }
+  const options = { topicId, topicName, index, offset, reason, isWanted: truncation.isWanted }
+  const path = await replica.truncatedRecords.save(log, options).catch((cause: Error) => {
+    const what = `Cannot truncate "${topicName}-${index}" to offset ${offset}: saving its records failed`
+    throw new Error(`${what}: ${cause.message}`, { cause })
+  })
+  if (path !== null) logger[reason === 'unclean-election' ? 'warn' : 'error'](MESSAGES[reason], { ...fields, path })
+}
+
+/** Null if none of the records was committed. */
+export function lossOf({ log, highWatermark, rules }: TruncatingReplica, truncation: Truncation): LossReason | null {
+  const { offset, lackedOffset = offset, recoveredEpoch } = truncation
+  const firstOffset = Math.max(lackedOffset, log.logStartOffset)
+  if (firstOffset >= log.logEndOffset) return null
+  const isCommitted = lackedOffset < highWatermark
+  // The batches of a mirror have the epochs of the source cluster, which still has the records.
+  const isInDoubt = !rules.isMirror && log.leaderEpochs.epochAt(firstOffset) < recoveredEpoch
+  if (!isCommitted && !isInDoubt) return null
+  if (rules.mayLoseRecords) return 'unclean-election'
+  return isCommitted ? 'committed' : 'possibly-committed'
+}

@@ -1,0 +1,160 @@
+/**
+ * Owns the copies of records that followers have truncated although they may have been committed. A follower decides what to save
+ * (follower/lost-records.ts). No broker reads or deletes the copies.
+ *
+ * Path: `<log directory>/.ottla_truncated/<reason>/<topic>-<partition>/<offset>-<end offset>-<last leader epoch>-<topic id>.log`. The
+ * content is that of a segment. The name identifies the records, so a truncation that is retried leaves one copy.
+ *
+ * Crash rule: a copy gets its name when it is durable, and the log is truncated when that name is durable. A crash may leave
+ * `incomplete.tmp`, which the next attempt overwrites.
+ */
+import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
+import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
+import { endOffsetOf } from '@ottla/protocol/records/batch.ts'
+import { fileName, LOG_SUFFIX } from '../../log/files/file-names.ts'
+import type { Log } from '../../log/log.ts'
+import { unlessFailing } from './unless-failing.ts'
+
+export const TRUNCATED_NAME = '.ottla_truncated'
+export const LOSS_REASONS = ['committed', 'possibly-committed', 'unclean-election'] as const
+export type LossReason = (typeof LOSS_REASONS)[number]
+
+/** Read, written and synced at a time. */
+const CHUNK_BYTES_MAX = 1024 * 1024
+/** A copy leaves this much of the disk to the logs. */
+const FREE_BYTES_MIN = 16 * 1024 * 1024
+/** Files and directories that one call of `bytes` looks at. */
+const SCANNED_ENTRIES_MAX = 500
+
+export interface SaveOptions {
+  readonly topicId: string
+  readonly topicName: string
+  readonly index: number
+  /** Everything from the batch with this offset to the end of the log is saved. */
+  readonly offset: number
+  readonly reason: LossReason
+  /** False once the truncation is cancelled. */
+  readonly isWanted: () => boolean
+}
+
+type Sizes = Record<LossReason, number>
+
+export class TruncatedRecords {
+  readonly #disk: Disk
+  readonly #syncs: SyncQueue
+  readonly #logDirectory: string
+  #sizes = noSizes()
+  #scan: Generator<void> | null = null
+
+  constructor({ disk, syncs }: { disk: Disk; syncs: SyncQueue }, logDirectory: string) {
+    this.#disk = disk
+    this.#syncs = syncs
+    this.#logDirectory = logDirectory
+  }
+
+  /**
+   * Resolves with the path when the copy is durable, and with null if it is not wanted any more. Rejects with DiskError, CorruptLogError
+   * or LogOfflineError.
+   */
+  async save(log: Log, options: SaveOptions): Promise<string | null> {
+    const { topicId, topicName, index, offset, reason } = options
+    const root = `${this.#logDirectory}/${TRUNCATED_NAME}`
+    const directory = `${root}/${reason}/${topicName}-${index}`
+    const { logEndOffset } = log
+    const suffix = `-${logEndOffset}-${Math.max(0, log.leaderEpochs.epochAt(logEndOffset - 1))}-${topicId}${LOG_SUFFIX}`
+    const path = `${directory}/${fileName(offset, suffix)}`
+    if (!this.#disk.exists(path)) {
+      const whole = log.retainedSegments.filter(({ baseOffset }) => baseOffset >= offset)
+      this.#requireSpace(whole.reduce((sum, { bytes }) => sum + bytes, 0))
+      this.#disk.makeDirectory(directory)
+      if (!(await this.#write(log, { ...options, directory, path }))) return null
+    }
+    for (const one of [directory, `${root}/${reason}`, root, this.#logDirectory]) await this.#syncs.syncNames(one)
+    return path
+  }
+
+  async #write(log: Log, options: SaveOptions & { directory: string; path: string }): Promise<boolean> {
+    const file = this.#disk.open(`${options.directory}/incomplete.tmp`, { create: true })
+    let isComplete = false
+    try {
+      file.truncate(0)
+      isComplete = await this.#copy(log, { ...options, file })
+    } finally {
+      file.close()
+      if (!isComplete) unlessFailing(() => this.#disk.remove(file.path))
+    }
+    if (isComplete) await this.#disk.replaceName(file.path, options.path)
+    return isComplete
+  }
+
+  async #copy(log: Log, { offset, isWanted, file }: SaveOptions & { file: DiskFile }): Promise<boolean> {
+    const maxOffset = log.logEndOffset
+    let position = 0
+    for (let next = offset; isWanted(); ) {
+      // Retention may delete the oldest records meanwhile.
+      next = Math.max(next, log.logStartOffset)
+      if (next >= maxOffset) return true
+      const lease = await log.read({ offset: next, maxOffset, maxBytes: CHUNK_BYTES_MAX, minOneBatch: true })
+      try {
+        if (lease.bytes === 0) throw new DiskError(`Cannot read offset ${next} of "${log.directory}" now`, 'EAGAIN')
+        this.#requireSpace(lease.bytes)
+        for (const part of lease.parts) {
+          file.write(part, position)
+          position += part.length
+        }
+        next = endOffsetOf(lease.parts.at(-1)!)
+      } finally {
+        lease.release()
+      }
+      await this.#syncs.sync(file)
+    }
+    return false
+  }
+
+  /** A copy that fills the disk would take other logs offline. Some file systems do not report their space. */
+  #requireSpace(bytes: number): void {
+    const usableBytes = unlessFailing(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
+    if (usableBytes >= bytes + FREE_BYTES_MIN) return
+    throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, too few for ${bytes} more`, 'ENOSPC')
+  }
+
+  /**
+   * The size of the copies on the disk, from which an operator may remove some at any time. Each call continues a scan, so with many
+   * copies the result lags by a few calls. If the disk cannot be read, the last result stays.
+   */
+  bytes(): Readonly<Sizes> {
+    const scan = this.#scan ?? this.#scanAll()
+    const isUnfinished = unlessFailing(() => {
+      for (let entries = 0; entries < SCANNED_ENTRIES_MAX; entries++) if (scan.next().done) return false
+      return true
+    })
+    this.#scan = isUnfinished ? scan : null
+    return this.#sizes
+  }
+
+  *#scanAll(): Generator<void> {
+    const sizes = noSizes()
+    for (const reason of LOSS_REASONS) {
+      for (const bytes of this.#sizesIn(`${this.#logDirectory}/${TRUNCATED_NAME}/${reason}`)) {
+        sizes[reason] += bytes
+        this.#sizes[reason] = Math.max(this.#sizes[reason], sizes[reason])
+        yield
+      }
+    }
+    this.#sizes = sizes
+  }
+
+  /** One number for each entry below the directory. */
+  *#sizesIn(directory: string): Generator<number> {
+    if (!this.#disk.exists(directory)) return
+    for (const { name, isDirectory } of this.#disk.list(directory)) {
+      const path = `${directory}/${name}`
+      yield isDirectory ? 0 : (this.#disk.stat(path)?.size ?? 0)
+      if (isDirectory) yield* this.#sizesIn(path)
+    }
+  }
+}
+
+function noSizes(): Sizes {
+  return { committed: 0, 'possibly-committed': 0, 'unclean-election': 0 }
+}

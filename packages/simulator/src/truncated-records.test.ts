@@ -1,0 +1,64 @@
+/** Which truncations leave a copy of the records, in a cluster. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics, electLeaders } from '@ottla/client/admin.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { savedRecords } from './checkers/replica-logs.ts'
+import { SimulatedCluster } from './cluster.ts'
+
+const PLACE = { topic: 't', partition: 0 }
+
+async function fixture(seed: string) {
+  const cluster = await SimulatedCluster.start({ seed })
+  const { time } = cluster
+  const client = await cluster.client()
+  await time.until(createTopics(client, [{ name: 't', assignments: [[1, 2, 3]] }]))
+  const state = () => cluster.image.topicsByName.get('t')!.partitions[0]!
+  const send = async (value: string, acks: 1 | 'all') => {
+    const producer = new Producer(client, { acks })
+    await time.until(producer.send('t', { value }))
+    await time.until(producer[Symbol.asyncDispose]())
+  }
+  const rejoin = async (id: number) => {
+    await cluster.startBroker(id)
+    await time.untilTrue(() => state().isr.includes(id))
+  }
+  const saved = (id: number) => savedRecords(cluster.disk(id), PLACE).map(({ value }) => value)
+  return { cluster, time, client, state, send, rejoin, saved }
+}
+
+test('a leader that is killed with unreplicated records saves nothing, also after a rolling restart', async () => {
+  const { cluster, time, state, send, rejoin, saved } = await fixture('failover')
+  await using _ = cluster
+  await send('committed', 'all')
+  for (const id of [2, 3]) {
+    await cluster.stopBroker(id)
+    await rejoin(id)
+  }
+  await time.run(1000)
+  for (const id of [2, 3]) cluster.network.cut('broker-1', `broker-${id}`)
+  await send('unreplicated', 1)
+  cluster.crashBroker(1, { power: false })
+  await time.untilTrue(() => state().leader > 1)
+  for (const id of [2, 3]) cluster.network.heal('broker-1', `broker-${id}`)
+  await rejoin(1)
+  assert.equal([...cluster.broker(1).partitions()][0]!.logEndOffset, 1)
+  assert.deepEqual(cluster.ids.flatMap(saved), [])
+})
+
+test('a replica with a stale high watermark saves committed records, also if the leader has changed again', async () => {
+  const { cluster, time, client, state, send, rejoin, saved } = await fixture('loss')
+  await using _ = cluster
+  await send('of all', 'all')
+  for (const id of [2, 3]) await cluster.stopBroker(id)
+  await send('of the last', 'all')
+  cluster.crashBroker(1, { power: true })
+  for (const id of [2, 3]) await cluster.startBroker(id)
+  await time.untilTrue(() => state().leader < 0)
+  await time.until(electLeaders(client, 'unclean', { partitions: [PLACE] }))
+  await time.untilTrue(() => state().isr.length === 2)
+  await time.run(1000)
+  await cluster.stopBroker(state().leader)
+  await rejoin(1)
+  assert.deepEqual(saved(1), ['of the last'])
+})
