@@ -161,3 +161,27 @@ test('a new leader that is still reading the manifest when tiering is disabled l
   const errors = cluster.logger(2).lines.filter(({ level }) => level === 'error')
   assert.deepEqual(errors, [])
 })
+
+test('replicas that do not know where the partition starts report their logs after a crash, so that one is elected', async () => {
+  const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
+  await using w = await tieredWorld({ replicas: [1, 2, 3], settings })
+  const { cluster } = w
+  await w.put(10)
+  await cluster.time.run(10_000)
+  for (const id of cluster.ids) cluster.crashBroker(id, { power: true })
+  for (const id of cluster.ids) {
+    const checkpoints = cluster
+      .disk(id)
+      .list('/data')
+      .filter(({ name }) => /remote.*checkpoint$/.test(name))
+    cluster.loseFiles(
+      id,
+      checkpoints.map(({ name }) => `/data/${name}`),
+    )
+  }
+  await cluster.time.run(15_000)
+  await cluster.time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+  await cluster.time.run(2_000)
+  assert.equal(w.state().isr.length, 3)
+  assert.deepEqual(await w.read(), numbers(10))
+})

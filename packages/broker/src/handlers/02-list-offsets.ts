@@ -133,7 +133,9 @@ async function listOne(
   if (!partition.isLeader && request.replicaId !== DEBUG_REPLICA) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
   // This replica was elected while it truncates its log. It will know the offsets in a moment.
-  if (!partition.log.isUsable || partition.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
+  // A follower learns its tiered start from a leader, and the controller needs its answer to elect one.
+  if (partition.isLeader && partition.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
   const isLagging = request.replicaId === CONSUMER && partition.leaderRole?.lagsBehindElection === true
   try {

@@ -163,6 +163,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         from: 'brokers.filter((broker) => broker.lostData)',
         to: 'brokers.slice(0, 0)',
       },
+      {
+        file: LIVENESS,
+        from: '(broker) => broker.stoppedUncleanly)',
+        to: '(broker) => broker.stoppedUncleanly && !broker.lostData)',
+      },
     ],
   },
   {
@@ -704,6 +709,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         file: 'broker/src/metadata/controller/broker-plans.ts',
         from: 'isAnyMissing || outdatedDirectories(image, command).length > 0',
         to: 'isAnyMissing',
+      },
+      {
+        file: 'broker/src/metadata/controller/broker-plans.ts',
+        from: 'command.stoppedEpoch !== before?.epoch',
+        to: '(command.stoppedEpoch !== before?.epoch && outdatedDirectories(image, command).length === 0)',
       },
     ],
   },

@@ -38,7 +38,8 @@ export function placeKey(topicId: Uuid, index: number): string {
 }
 
 /**
- * The replica that leads after an unclean recovery: the best of the candidates that have reported; undefined if none has.
+ * The replica that leads after an unclean recovery: the best of the candidates that have reported. If none has, a live one that did not
+ * answer, so that a partition does not depend on answers indefinitely; undefined if there is none.
  * `isComplete`: no candidate is missing. A crash only shortens a log, so if any candidate still has all committed records, the best
  * one has them.
  *
@@ -59,10 +60,8 @@ export function recovered(
   const reported = candidates.filter((id) => logOf(id) !== undefined)
   const best = bestOf(reported)
   if (best === undefined) {
-    // The only candidate need not be reachable from the controller.
-    const only =
-      candidates.length === 1 ? bestOf(lastKnownElrOf(partition).filter((id) => live.includes(id))) : undefined
-    return only === undefined ? undefined : { leader: only, isComplete: true }
+    const silent = bestOf(lastKnownElrOf(partition).filter((id) => live.includes(id)))
+    return silent === undefined ? undefined : { leader: silent, isComplete: candidates.length === 1 }
   }
   const longer = live.filter((id) => continues(logOf(id), logOf(best)!))
   return { leader: bestOf(longer) ?? best, isComplete: reported.length === candidates.length }
