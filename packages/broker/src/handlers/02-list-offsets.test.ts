@@ -244,7 +244,7 @@ test('a leader that was elected while it truncates its log answers NOT_LEADER_OR
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }])
   const partition = one.find('T')
   await one.until(
-    partition.followerRole.appendFetched([testBatch({ count: 4 })], { highWatermark: 4, logStartOffset: 0 }),
+    partition.followerRole.appendFetched([testBatch({ count: 4 })], { highWatermark: 0, logStartOffset: 0 }),
   )
   one.disk.holdSyncs()
   const cutting = partition.followerRole.truncateToShared({ epoch: 0, endOffset: 0 })
