@@ -174,7 +174,7 @@ const SETTINGS: readonly KeptDifference[] = [
   UNDOCUMENTED,
   {
     reason: 'Ottla’s own settings',
-    path: /configs\[((log\.)?write\.caching|log\.journal|(metadata|object)\.store|metrics\.partitions|diskless\.[a-z.]+|share\.delivery\.delay\.ms|console\.[a-z.]+)\]$/,
+    path: /configs\[((log\.)?write\.caching|log\.journal|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|console\.[a-z.]+)\]$/,
     kafka: [ABSENT],
   },
   {

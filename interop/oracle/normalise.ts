@@ -134,9 +134,11 @@ const RULES: Readonly<Record<string, Rule>> = {
 
 /** Fields that Ottla's brokers add for each other, with the values that clients of Kafka may get. They skip such fields. */
 const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
+  cleanOffset: [-1],
   compactedOffset: [-1],
   hasNextBegun: [false, true],
   isExtensible: [false, true],
+  recoveredEpoch: [-1],
 }
 
 export function normalised(api: AnyApi, reply: unknown, learnt: Learnt): unknown {
