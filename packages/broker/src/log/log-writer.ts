@@ -306,8 +306,9 @@ export class LogWriter implements JournaledLog {
    * log do not, because the kernel reports a lost write to only one of them.
    */
   async flush(): Promise<void> {
-    while (this.#round?.isOwn) await this.#whenRoundOver()
-    if (this.isFlushed || this.isOffline) return
+    const offset = this.#syncedOffset
+    while (this.#round?.isOwn && this.#settledOffset < offset) await this.#whenRoundOver()
+    if (this.#settledOffset >= offset || this.isFlushed || this.isOffline) return
     this.#flushing ??= this.#flush(this.#syncedOffset).then(() => {
       this.#flushing = null
     })

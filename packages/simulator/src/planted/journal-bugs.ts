@@ -2,7 +2,6 @@
 import type { PlantedBug } from './bugs.ts'
 
 const JOURNAL = 'broker/src/log/journal/journal.ts'
-const JOURNAL_FILES = 'broker/src/log/journal/journal-files.ts'
 const LOG_WRITER = 'broker/src/log/log-writer.ts'
 const MODEL = 'packages/broker/src/log/journal/model.test.ts'
 const LOAD = 'packages/broker/src/log/journal/load.test.ts'
@@ -79,8 +78,20 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'deleted-log-retains-journal',
     focus: LOAD,
-    what: 'A journal file stays for an offline log whose directory is gone',
-    edits: [{ file: JOURNAL_FILES, from: ' && directoryOfLog(logKey, this.#options) !== null) break', to: ') break' }],
+    what: 'A journal file stays for an offline log until the log is opened again, which a removed one never is',
+    edits: [
+      {
+        file: 'broker/src/log/journal/journal-recovery.ts',
+        from: 'if (mayRetry && this.isRead',
+        to: 'if (false && this.isRead',
+      },
+    ],
+  },
+  {
+    name: 'busy-log-starves-checkpoint',
+    focus: LOAD,
+    what: 'A checkpoint waits for a log until it has no round of its own in progress',
+    edits: [{ file: LOG_WRITER, from: '?.isOwn && this.#settledOffset < offset)', to: '?.isOwn)' }],
   },
   {
     name: 'segment-closed-before-flush',

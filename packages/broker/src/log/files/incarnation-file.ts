@@ -7,12 +7,23 @@
  * another log of the same name.
  */
 import type { Random } from '@ottla/base/random.ts'
+import { crc32c } from '@ottla/protocol/records/crc32c.ts'
 
 const SUFFIX = '.incarnation'
 const ID_BYTES = 8
 
-export function newIncarnation(random: Random): string {
-  return random.bytes(ID_BYTES).toString('hex')
+/** The id begins with a checksum of the path of the log directory, whose journal gets the entries. */
+export function newIncarnation(random: Random, logDirectory: string): string {
+  return `${originOf(logDirectory)}${random.bytes(ID_BYTES).toString('hex')}`
+}
+
+/** False if the log was moved here. */
+export function isIncarnationOf(id: string, logDirectory: string): boolean {
+  return id.startsWith(originOf(logDirectory))
+}
+
+function originOf(logDirectory: string): string {
+  return `${crc32c(Buffer.from(logDirectory)).toString(36)}-`
 }
 
 export function incarnationPath(directory: string, id: string): string {

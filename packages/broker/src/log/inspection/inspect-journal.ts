@@ -1,14 +1,14 @@
 /** Owns what `ottla log verify` and `dump` read from journal files (../journal/journal-format.ts). It changes nothing. */
 import { basename } from 'node:path'
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import { DAMAGED_SUFFIX } from '../files/file-names.ts'
-import { directoryOfLog, journalFilesIn } from '../journal/journal-files.ts'
+import { directoriesOfLog, journalFilesIn } from '../journal/journal-files.ts'
 import { type Entry, parseJournalFileName, parseLogKey } from '../journal/journal-format.ts'
 import { type ReadableFile, readGroups } from '../journal/journal-reading.ts'
 import { batchLines } from './dump-segment.ts'
 import type { DumpedLine, DumpOptions } from './dumped-line.ts'
-import type { VerifyOptions } from './verify-segment.ts'
+import type { Finding, VerifyOptions } from './verify-segment.ts'
 
 const LOST_GROUPS = 'groups that were durable are missing before this one'
 const INVALID_END = 'the bytes after the last group are no valid group'
@@ -43,24 +43,34 @@ export async function verifyJournal(
     report({ file, position: null, problem: 'it is a journal', meaning, severity: 'note' })
   }
   const byKey = new Map<string, JournaledExtent[]>()
-  for await (const part of partsOf(disk, files)) {
-    if (part.kind === 'entry') addEntry(byKey, part.entry)
-    else {
-      const { file, position, problem } = part
-      const meaning =
-        problem === LOST_GROUPS
-          ? 'their records are lost on this broker, unless the segments have them'
-          : 'a torn write, or a corrupt group whose records are lost on this broker unless the segments have them'
-      report({ file, position, problem, meaning, severity: 'damage' })
+  const stamps = new Map(files.map(({ path }) => [path, disk.stat(path)?.modifiedNs]))
+  const problems: Finding[] = []
+  try {
+    for await (const part of partsOf(disk, files)) {
+      if (part.kind === 'entry') addEntry(byKey, part.entry)
+      else problems.push(findingOf(part))
     }
+  } catch (error) {
+    if (!(error instanceof DiskError) || error.code !== 'ENOENT') throw error
   }
+  // A running broker writes and removes these files during the read, and its segments have all their records.
+  if (files.every(({ path }) => disk.stat(path)?.modifiedNs === stamps.get(path)))
+    for (const problem of problems) report(problem)
   const byName = new Map<string, JournaledExtent[]>()
   for (const [logKey, extents] of byKey) {
     const { name } = parseLogKey(logKey)
-    if (directoryOfLog(logKey, { disk, directory }) !== null)
+    if (directoriesOfLog(logKey, { disk, directory }).length > 0)
       byName.set(name, [...(byName.get(name) ?? []), ...extents])
   }
   return byName
+}
+
+function findingOf({ file, position, problem }: Extract<Part, { kind: 'problem' }>): Finding {
+  const meaning =
+    problem === LOST_GROUPS
+      ? 'their records are lost on this broker, unless the segments have them'
+      : 'a torn write, or a corrupt group whose records are lost on this broker unless the segments have them'
+  return { file, position, problem, meaning, severity: 'damage' }
 }
 
 function addEntry(byKey: Map<string, JournaledExtent[]>, { logKey, segment, position, batches }: Entry): void {

@@ -1,6 +1,6 @@
 /**
  * Owns the files of a journal: which exist, which logs need them, and their creation and removal. Files are independent of each other.
- * One that has ended is removed as soon as each of its logs has flushed, was replayed, or has lost its incarnation.
+ * One that has ended is removed as soon as each of its logs has flushed or was replayed.
  */
 import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
@@ -112,7 +112,7 @@ export class JournalFiles {
     return this.#change(async () => {
       // The oldest first, durably: in a journal of an earlier release, later entries cancel earlier ones.
       for (const file of files) {
-        if (!this.all.includes(file) || this.#isNeeded(file)) continue
+        if (!this.all.includes(file) || file.logs.values().some((log) => log?.isFlushed !== true)) continue
         if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
         else await disk.removeTree(file.path)
         await disk.syncNames(directory)
@@ -121,19 +121,6 @@ export class JournalFiles {
       // A full disk may refuse this. The directory then stays reserved until the next clean shutdown.
       if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
     })
-  }
-
-  /** A log whose directory cannot be read still needs the file. */
-  #isNeeded({ logs }: JournalFile): boolean {
-    try {
-      for (const [logKey, log] of logs) {
-        if (log?.isFlushed !== true && directoryOfLog(logKey, this.#options) !== null) break
-        logs.delete(logKey)
-      }
-    } catch (error) {
-      ignoreDiskError(error)
-    }
-    return logs.size > 0
   }
 
   #change<T>(change: () => Promise<T>): Promise<T> {
@@ -152,14 +139,25 @@ export function journalFilesIn(disk: Disk, directory: string): (JournalFileName 
   return files.sort((left, right) => left.number - right.number)
 }
 
-/** The directory of the log that entries with this key belong to; null if there is none. Throws DiskError. */
-export function directoryOfLog(
+/**
+ * The directories of the log that entries with this key belong to. Throws DiskError, unless the log is in its own log directory and only
+ * another one cannot be read.
+ */
+export function directoriesOfLog(
   logKey: string,
   { disk, directory, otherDirectories = [] }: Pick<JournalFilesOptions, 'disk' | 'directory' | 'otherDirectories'>,
-): string | null {
+): string[] {
   const { name, incarnation } = parseLogKey(logKey)
-  const places = [directory, ...otherDirectories].map((one) => `${one}/${name}`)
-  return places.find((place) => disk.exists(incarnation === null ? place : incarnationPath(place, incarnation))) ?? null
+  const found: string[] = []
+  for (const place of [directory, ...otherDirectories].map((one) => `${one}/${name}`)) {
+    try {
+      if (disk.exists(incarnation === null ? place : incarnationPath(place, incarnation))) found.push(place)
+    } catch (error) {
+      if (found.length === 0 || !(error instanceof DiskError)) throw error
+    }
+  }
+  // Without an incarnation, a directory of the same name elsewhere may be that of another topic.
+  return incarnation === null ? found.slice(0, 1) : found
 }
 
 /** Calls `act` for each item, a few at a time. */

@@ -5,6 +5,7 @@ import { gunzipSync } from 'node:zlib'
 import { assignOffset } from '@ottla/protocol/records/batch.ts'
 import { JournalFixture, segmentOf } from '../../testing/journal-fixture.ts'
 import { RECORDS_LOST_NAME } from '../files/file-names.ts'
+import { incarnationPath, newIncarnation } from '../files/incarnation-file.ts'
 import { testBatch } from '../testing.ts'
 
 const FIRST = segmentOf({ directory: '/data/t-0' })
@@ -119,6 +120,30 @@ test('a log that was moved to another log directory cannot be opened before it i
   await fixture.time.run(1_000)
   await fixture.until(fixture.journal.restore('/other/t-0'))
   assert.equal(fixture.disk.readFile(path).length, 4 * testBatch().length)
+})
+
+test('while a journal cannot be read, a log that was moved away from it stays offline, and those of other directories do not', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  fixture.disk.makeDirectory('/other/u-0')
+  fixture.disk.replaceFile(incarnationPath('/other/u-0', newIncarnation(fixture.random, '/other')), Buffer.alloc(0))
+  fixture.disk.rename('/data/t-0', '/other/t-0')
+  fixture.isUnreadable = (path) => path.includes('journal')
+  await fixture.start({ otherDirectories: ['/other'] })
+  await assert.rejects(fixture.journal.restore('/other/t-0'), { code: 'EIO' })
+  await fixture.journal.restore('/other/u-0')
+})
+
+test('both copies of a log are replayed', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  const { disk } = fixture
+  disk.makeDirectory('/other/t-0')
+  for (const { name } of disk.list('/data/t-0'))
+    disk.replaceFile(`/other/t-0/${name}`, disk.readFile(`/data/t-0/${name}`))
+  await fixture.start({ otherDirectories: ['/other'] })
+  const sizes = ['/data/t-0', '/other/t-0'].map((directory) => disk.readFile(segmentOf({ directory })).length)
+  assert.deepEqual(sizes, [4 * testBatch().length, 4 * testBatch().length])
 })
 
 test('a journal that is larger than the memory for a replay is replayed completely', async () => {

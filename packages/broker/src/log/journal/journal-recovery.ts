@@ -1,17 +1,20 @@
 /**
  * Owns when a journal is replayed: for all logs after a crash, and for a log that has failed before it is opened again. Until its replay
- * has succeeded, a log stays offline and its files of the journal stay. While a file cannot be read, that is every log of the directory.
+ * has succeeded, a log stays offline and its files of the journal stay. While a file cannot be read, that is every log of the directory,
+ * and every log that was moved between log directories.
  */
 import { basename, dirname } from 'node:path'
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { fileNamesIn } from '../files/file-names.ts'
-import { incarnationsIn } from '../files/incarnation-file.ts'
+import { incarnationsIn, isIncarnationOf } from '../files/incarnation-file.ts'
 import type { JournalFiles, JournalFilesOptions } from './journal-files.ts'
 import { logKeyOf } from './journal-format.ts'
 
 /** The pause after a failed replay. Thousands of offline logs may ask for the next one. */
 const RETRY_BACKOFF_MS = 400
+/** The same where no log asks. */
+const IDLE_RETRY_BACKOFF_MS = 30_000
 
 export interface JournalRecoveryOptions extends JournalFilesOptions {
   readonly clock: Clock
@@ -42,18 +45,22 @@ export class JournalRecovery {
     return this.#replaying
   }
 
-  /** Resolves when no replay is in progress. */
-  async idle(): Promise<void> {
+  /** Replays the offline logs, so that their files can be removed: on a full disk they cannot be opened before that. */
+  async replayOffline({ isUrgent }: { readonly isUrgent: boolean }): Promise<void> {
     await this.#replaying
+    const mayRetry = isUrgent || this.#mayRetryAfter(IDLE_RETRY_BACKOFF_MS)
+    if (mayRetry && this.isRead && this.#files.offlineKeys.size > 0) await this.replay()
+  }
+
+  #mayRetryAfter(backoffMs: number): boolean {
+    return this.#failure === null || this.#options.clock.monotonicMs() - this.#failure.atMs >= backoffMs
   }
 
   /** As `Journal.restore`. */
   async restore(directory: string): Promise<number | null> {
-    const { clock } = this.#options
     // A replay in progress may have begun before the log failed.
     if (this.#needsReplay(directory)) await this.#replaying
-    const mayRetry = this.#failure === null || clock.monotonicMs() - this.#failure.atMs >= RETRY_BACKOFF_MS
-    if (mayRetry && this.#needsReplay(directory)) await this.replay()
+    if (this.#mayRetryAfter(RETRY_BACKOFF_MS) && this.#needsReplay(directory)) await this.replay()
     if (this.#needsReplay(directory)) {
       const { message = 'its replay is pending', code = 'EIO' } = this.#failure?.error ?? {}
       throw new DiskError(`Cannot open "${directory}" until the journal is replayed: ${message}`, code)
@@ -65,9 +72,10 @@ export class JournalRecovery {
 
   #needsReplay(directory: string): boolean {
     const { disk } = this.#options
-    if (!this.isRead) return dirname(directory) === this.#options.directory
+    if (!this.isRead && dirname(directory) === this.#options.directory) return true
     if (this.#files.all.length === 0 || !disk.exists(directory)) return false
     const incarnations = incarnationsIn(fileNamesIn(disk, directory))
+    if (!this.isRead) return incarnations.some((id) => !isIncarnationOf(id, dirname(directory)))
     return incarnations.some((id) => this.#files.isOffline(logKeyOf(basename(directory), id)))
   }
 
@@ -92,9 +100,8 @@ export class JournalRecovery {
     const files = this.#files.all.filter(({ logs }) => logKeys === null || logs.keys().some((key) => logKeys.has(key)))
     const { replay } = await import('./replay.ts')
     const { logs, nextGroup } = await replay(files, { ...this.#options, logKeys })
-    for (const { directory, segments, error, misfit } of logs) {
-      const isDurable = directory !== null && error === null && misfit === null && segments.size > 0
-      if (isDurable) this.#durableSegments.set(directory, Math.max(...segments))
+    for (const [directory, copy] of logs.flatMap(({ error, copies }) => (error === null ? [...copies] : []))) {
+      if (copy.misfit === null) this.#durableSegments.set(directory, copy.lastSegment)
     }
     if (!this.isRead) {
       await this.#files.removeUnneeded(files)

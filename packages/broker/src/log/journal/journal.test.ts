@@ -166,11 +166,32 @@ test('an offline log retains only its own files, and does not fill the journal',
   const { fixture, logs } = await started(2, { fileBytesMax: 8192, capacityBytes: 64 * 1024 })
   await fixture.append(logs)
   logs[0]!.takeOffline(new Error('failed'))
+  fixture.isUnreadable = (path) => path.includes('t-0')
   for (let i = 0; i < 100; i++) await fixture.append(logs.slice(1))
   await fixture.time.run(2_000)
   assert.deepEqual([fixture.files.length, fixture.journal.offlineCount, fixture.journal.fullMs.value], [2, 1, 0])
   await fixture.until(fixture.journal.close())
   assert.equal(fixture.journal.isEmpty, false)
+})
+
+test('the journal releases its space without the logs that a full disk has taken offline', async () => {
+  const { fixture, logs } = await started(2)
+  await fixture.append(logs)
+  fixture.disk.capacityBytes = 0
+  await assert.rejects(fixture.append(logs, testBatch({ valueBytes: 10_000 })))
+  await fixture.time.run(65_000)
+  assert.deepEqual([fixture.journal.bytes, fixture.journal.offlineCount], [0, 0])
+})
+
+test('a log that fsyncs its own file without a pause does not delay the checkpoint', async () => {
+  const { fixture, logs } = await started(1, { fileMsMax: 500 })
+  await fixture.append(logs)
+  fixture.syncMs = () => 10
+  for (let i = 0; i < 300; i++) {
+    void fixture.send(logs[0]!, testBatch({ valueBytes: 70_000 }))
+    await fixture.time.run(4)
+  }
+  assert.equal(fixture.journal.bytes, 0)
 })
 
 test('an offline log whose directory is removed retains no file', async () => {

@@ -102,7 +102,7 @@ export class Journal {
   #failedMs = Number.NEGATIVE_INFINITY
   #retryMs = 0
   readonly #loggedMs = { failure: Number.NEGATIVE_INFINITY, full: Number.NEGATIVE_INFINITY }
-  #isOn: boolean
+  #isClosed = false
 
   private constructor(options: JournalOptions) {
     const { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes } = { ...DEFAULT_LIMITS, ...options }
@@ -110,7 +110,6 @@ export class Journal {
     this.#options = options
     this.#files = new JournalFiles(options)
     this.#recovery = new JournalRecovery(this.#files, options)
-    this.#isOn = options.isOn
   }
 
   /** Replays the files of the last process. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
@@ -135,7 +134,7 @@ export class Journal {
   }
 
   get isOn(): boolean {
-    return this.#isOn
+    return this.#options.isOn && !this.#isClosed
   }
   /** Whether a start would find nothing to replay. */
   get isEmpty(): boolean {
@@ -150,7 +149,7 @@ export class Journal {
   }
 
   newIncarnation(): string {
-    return newIncarnation(this.#options.random)
+    return newIncarnation(this.#options.random, this.#options.directory)
   }
 
   /**
@@ -172,6 +171,7 @@ export class Journal {
 
   /** Called every second. */
   checkFiles(): void {
+    if (this.#isClosed) return
     const { clock, disk } = this.#options
     const current = this.#current
     try {
@@ -182,13 +182,15 @@ export class Journal {
     }
     const isOld =
       current !== null && current.bytes > 0 && clock.monotonicMs() - this.#firstGroupMs >= this.limits.fileMsMax
-    if (isOld || this.#files.all.some(({ isEnded }) => isEnded)) this.#startCheckpoint({ rolls: isOld })
+    const hasEnded = this.#files.all.some(({ isEnded }) => isEnded)
+    if (hasEnded && this.#checkpointing === null) void this.#recovery.replayOffline({ isUrgent: false })
+    if (isOld || hasEnded) this.#startCheckpoint({ rolls: isOld })
   }
 
   /** Called when all logs are closed. The files that an offline log needs stay. */
   async close(): Promise<void> {
-    this.#isOn = false
-    await Promise.all([this.#recovery.idle(), this.#rolling])
+    this.#isClosed = true
+    await Promise.all([this.#recovery.replayOffline({ isUrgent: true }), this.#rolling])
     while ((this.#writing ?? this.#checkpointing) !== null) await (this.#writing ?? this.#checkpointing)
     this.#startCheckpoint({ rolls: true })
     await this.#checkpointing
@@ -275,7 +277,7 @@ export class Journal {
   }
 
   async #createFile(): Promise<JournalFile | null> {
-    if (!this.#isOn || this.#options.clock.monotonicMs() < this.#retryMs) return null
+    if (!this.isOn || this.#options.clock.monotonicMs() < this.#retryMs) return null
     try {
       const file = await this.#files.create()
       this.#options.probes?.reach('journal.file-begun')
@@ -312,27 +314,31 @@ export class Journal {
       if (this.#fullSinceMs !== null) this.#writeNext()
     })
     this.#options.probes?.reach('journal.logs-flushed')
-    try {
-      for (const file of ended) file.writer?.file.close()
-      await this.#files.removeUnneeded(ended)
-    } catch (error) {
-      this.#fail(error, null)
-    }
+    for (const file of ended) await this.#remove(file).catch((error) => this.#report(error))
+  }
+
+  async #remove(file: JournalFile): Promise<void> {
+    file.writer?.file.close()
+    await this.#files.removeUnneeded([file])
   }
 
   /** No group follows in `file`. The next `checkFiles` starts the checkpoint that removes it. */
   #fail(error: unknown, file: JournalFile | null): void {
-    if (!(error instanceof DiskError)) throw error
-    const { clock, logger, directory } = this.#options
+    this.#report(error)
     if (file !== null) file.isEnded = true
     if (file === this.#current) this.#current = null
-    const nowMs = clock.monotonicMs()
+    const nowMs = this.#options.clock.monotonicMs()
     if (nowMs - this.#failedMs <= RETRY_BACKOFF_MS) this.#retryMs = nowMs + RETRY_BACKOFF_MS
     this.#failedMs = nowMs
+  }
+
+  #report(error: unknown): void {
+    if (!(error instanceof DiskError)) throw error
+    const { logger, directory } = this.#options
     this.failures.add()
     if (!this.#mayLog('failure')) return
     logger.warn(
-      'Cannot write the journal. Partitions fsync their own files until it works again, which takes longer. The broker retries; check the disk',
+      'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which takes longer. The broker retries; check the disk',
       { directory, error },
     )
   }

@@ -12,8 +12,9 @@ import { testBatch } from '../testing.ts'
 const SYNC_MS = 10
 const STEPS = 300
 const BATCH = testBatch({ valueBytes: 950 })
+const LARGE_BATCH = testBatch({ valueBytes: 5_000 })
 /** A checkpoint of 400 logs takes half a second, so the journal takes about 4 MB/s. */
-const LIMITS = { fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
+const LIMITS = { rangeBytesMax: 4_096, fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
 
 /** Each returns for how long it may delay the load. */
 const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Log[] }) => number)[] = [
@@ -35,6 +36,17 @@ const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Lo
     void disk.removeTree(log.directory)
     return 0
   },
+  // One log changes to large batches, and fsyncs its own file without a pause.
+  (fixture, { logs }) => {
+    const log = logs.pop()!
+    const endMs = fixture.time.monotonicMs() + STEPS * SYNC_MS
+    const send = (): void => {
+      void fixture.send(log, LARGE_BATCH)
+      if (fixture.time.monotonicMs() < endMs) fixture.time.after(SYNC_MS / 2, send)
+    }
+    send()
+    return 0
+  },
   (fixture) => {
     fixture.disk.failNext({ operation: 'sync', path: fixture.files.at(-1)!, code: 'EIO' })
     return 1_000
@@ -51,7 +63,7 @@ async function started(seed: number, count: number) {
 }
 
 test('below the capacity of the journal an acknowledgement takes at most two fsyncs', async () => {
-  await eachSeed({ file: import.meta.url, count: 4 }, async (seed) => {
+  await eachSeed({ file: import.meta.url, count: EVENTS.length }, async (seed) => {
     const { fixture, logs } = await started(seed, 100 + ((seed * 97) % 300))
     const { time, random } = fixture
     const idle = await fixture.until(Promise.all(Array.from({ length: 300 }, (_, i) => fixture.opening(`idle-${i}`))))

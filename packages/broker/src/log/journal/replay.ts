@@ -50,10 +50,9 @@ export async function replay(files: readonly JournalFile[], options: ReplayOptio
   }
   await write(window, logs)
   await forEachLog(logs.values(), (log) => log.finish())
-  for (const { logKey, error, misfit } of logs.values()) {
+  for (const { logKey, error, hasGap } of logs.values()) {
     if (error !== null && isLegacy(logKey)) throw error
-    if (error === null)
-      for (const file of files) if (file.logs.delete(logKey) && misfit === 'gap') file.isDamaged = true
+    if (error === null) for (const file of files) if (file.logs.delete(logKey) && hasGap) file.isDamaged = true
   }
   return { logs: [...logs.values()], nextGroup }
 }
@@ -76,8 +75,11 @@ async function write(window: Map<string, Entry[]>, logs: ReadonlyMap<string, Log
 function reportDamage(file: JournalFile, position: number, { logger }: JournalFilesOptions): void {
   if (file.isDamaged) return
   file.isDamaged = true
-  logger.error('Journal file is corrupt, and is kept as a .damaged file. Logs that lost records are logged next', {
-    file: file.path,
-    position,
-  })
+  logger.error(
+    'Journal file is corrupt, and is kept as a .damaged file. Its logs may have lost records; those that are known to have are logged next',
+    {
+      file: file.path,
+      position,
+    },
+  )
 }

@@ -104,8 +104,10 @@ test('a topic whose log could not be opened frees the journal when it is deleted
   const { journal } = one.directories[0]!
   assert.deepEqual([one.partitions.isOffline(idOf('T'), 0), journal?.offlineCount], [true, 1])
   one.publish([])
-  await one.time.settle()
-  journal?.checkFiles()
+  for (let i = 0; i < 2; i++) {
+    await one.time.run(30_000)
+    journal?.checkFiles()
+  }
   await one.time.settle()
   assert.deepEqual([journal?.offlineCount, journal?.isEmpty], [0, true])
 })
