@@ -9,6 +9,7 @@ import { firstIndex } from '@ottla/base/first-index.ts'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
 import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compaction/segment-swap.ts'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
+import { unsureDuring } from './files/failed-sync-file.ts'
 import type { LogWriter } from './log-writer.ts'
 import { RetiredSegments } from './retired-segments.ts'
 import type { LogFiles } from './segment/log-files.ts'
@@ -147,8 +148,8 @@ export class LogSegments {
     const active = this.active
     return this.using(active, async () => {
       active.activate()
-      await active.truncateTo(offset)
-      await logFiles.syncs.sync(active.file)
+      const truncate = (): Promise<void> => active.truncateTo(offset).then(() => logFiles.syncs.sync(active.file))
+      await unsureDuring(truncate, { disk: logFiles.disk, directory: logFiles.directory, offset })
       this.#cut()
       return (await active.readEnd()).endOffset
     })

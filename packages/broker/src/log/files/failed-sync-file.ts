@@ -42,6 +42,20 @@ export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offse
   }
 }
 
+/**
+ * Runs a change that ends with its own sync, and that recovery could not otherwise tell from a durable one. If the process is killed
+ * meanwhile, the next one syncs the log from `offset` on.
+ */
+export async function unsureDuring(
+  change: () => Promise<void>,
+  { disk, directory, offset }: Omit<SyncOptions, 'syncs'>,
+): Promise<void> {
+  const path = `${directory}/${fileName(offset, FAILED_SYNC_SUFFIX)}`
+  noteFailedSync(disk, directory, offset)
+  await change()
+  if (disk.exists(path)) disk.remove(path)
+}
+
 /** The lowest offset of such a file among the names; null if there is none. */
 export function failedSyncOffset(names: readonly string[]): number | null {
   const offsets = names.map((name) => offsetInName(name, FAILED_SYNC_SUFFIX)).filter((offset) => offset !== null)

@@ -117,6 +117,24 @@ test('a segment that a killed process was removing does not come back with a pow
   }
 })
 
+test('records that a killed process was truncating do not come back with a power failure, once the log was opened without them', async () => {
+  for (let seed = 0; seed < 10; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed) })
+    const disk = new ProcessDisk(fixture.disk)
+    const log = await fixture.finished(fixture.open({ disk, syncs: new SyncQueue(disk) }))
+    for (let i = 0; i < 4; i++) fixture.append(log)
+    await fixture.finished(log.whenSynced())
+    fixture.disk.holdSyncs(`${DIRECTORY}/${fileName(0, '.log')}`)
+    log.changes.truncateTo(2).catch(() => {})
+    await fixture.time.run(10)
+    disk.end()
+    fixture.disk.killProcess()
+    assert.equal((await fixture.finished(fixture.open({ recoveryPoint: 2 }))).logEndOffset, 2)
+    fixture.disk.crash()
+    assert.equal((await fixture.finished(fixture.open({ recoveryPoint: 2 }))).logEndOffset, 2, `seed ${seed}`)
+  }
+})
+
 test('a failed sync is known to the next process, also if this one is killed while another sync of the same round hangs', async () => {
   const fixture = new LogFixture()
   const process = new ProcessDisk(fixture.disk)
