@@ -92,6 +92,19 @@ test('a leader has each broker of the other racks as its first follower, over ro
   }
 })
 
+test('with unequal racks or a fenced broker, no broker takes over more than half of the leaderships of another', () => {
+  const withFenced = racksOf(2, 2, 2).map((one) => ({ ...one, fenced: one.id === 0 }))
+  for (const brokers of [racksOf(3, 2, 2), withFenced]) {
+    const count = 12 * brokers.filter(({ fenced }) => !fenced).length
+    for (let start = 0; start < 120; start++) {
+      const placed = placeReplicas(brokers, { count, replicationFactor: 3, start })
+      for (const same of Map.groupBy(placed, ([leader, second]) => `${leader} ${second}`).values()) {
+        assert.ok(same.length <= 6, `start ${start}: ${same.length} of 12 like ${same[0]}`)
+      }
+    }
+  }
+})
+
 test('leaders go round all brokers', () => {
   const placed = placeReplicas([broker(3), broker(1), broker(2)], { ...request, count: 6 })
   assert.deepEqual(

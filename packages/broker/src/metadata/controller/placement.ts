@@ -8,10 +8,12 @@
  * Brokers are put in one circle in which racks alternate, and partitions are placed in rounds of one for each broker. Each replica
  * goes to the allowed broker that has the fewest of the topic so far. Ties are broken by an order that is the same for each leader,
  * seen from its place in the circle. So with racks of equal size, a full round gives each broker the same number of leaders and replicas.
- * That order shifts with each round, so that the load of a failed broker spreads. A fenced broker (which may come back) is chosen only
- * when no unfenced one is left, and never leads.
+ * That order shifts with each round, and the followers of a leader take turns as the second replica, so that the leaderships of a failed
+ * broker spread. With unequal racks they spread less evenly, because even replica counts come first. A fenced broker (which may come
+ * back) is chosen only when no unfenced one is left, and never leads.
  */
 import { assert } from '@ottla/base/assert.ts'
+import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import { isCordoned } from '../image/cordoned-brokers.ts'
 import { isEligible, type MetadataImage } from '../image/metadata-image.ts'
 
@@ -56,6 +58,7 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
   const { existing = [], count, replicationFactor, start } = request
   const held = new Tally(existing.flat())
   const led = new Tally(existing.map(([leader]) => leader!))
+  const successors = new Successors(existing)
   const fromStart = turned(circle, start)
   const placed: number[][] = []
   for (let first = 0; first < count; first += circle.length) {
@@ -74,9 +77,29 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
         replicas.push(held.add(held.fewest(bestSpread(left, replicas))[0]!))
       }
     }
-    for (const { replicas } of round) placed.push(replicas.map((broker) => broker.id))
+    for (const { replicas } of round) placed.push(successors.ordered(replicas).map((broker) => broker.id))
   }
   return placed
+}
+
+/** For each leader, how often each broker is the second replica, which takes over if the leader fails. */
+class Successors {
+  readonly #byLeader = new Map<number, Tally>()
+
+  constructor(existing: readonly (readonly number[])[]) {
+    for (const [leader, partitions] of Map.groupBy(existing, ([first]) => first!)) {
+      this.#byLeader.set(leader, new Tally(partitions.flatMap((replicas) => replicas.slice(1, 2))))
+    }
+  }
+
+  /** The same replicas. Second is the follower that has been so least often for this leader, in another rack if possible. */
+  ordered(replicas: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
+    const [leader, ...followers] = replicas
+    if (leader === undefined || followers.length === 0) return replicas
+    const tally = getOrInsert(this.#byLeader, leader.id, () => new Tally([]))
+    const second = tally.add(tally.fewest(bestSpread(followers, [leader]))[0]!)
+    return [leader, second, ...followers.filter((broker) => broker !== second)]
+  }
 }
 
 /** How many replicas or leaderships of a topic each broker has. */
