@@ -47,8 +47,8 @@ test('a program learns of connections, repeated sends and throttling, and counte
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
   throttle(50)
   await settled(time, producer.send('t', { value: 'c' }), 2000)
-  assert.deepEqual(types(), ['connected', 'send-repeated', 'throttled'])
-  assert.match(events[1]!.message, /2 records for "t-0" are sent again: .*NOT_ENOUGH_REPLICAS/)
+  assert.deepEqual(types(), ['connected', 'connected', 'send-repeated', 'throttled'])
+  assert.match(events[2]!.message, /2 records for "t-0" are sent again: .*NOT_ENOUGH_REPLICAS/)
   broker.hangUp()
   await time.settle()
   const lost = events.at(-1)!
@@ -66,7 +66,7 @@ test('a lost connection with requests under way is a warning', async () => {
   broker.on(Produce, () => 'hang-up')
   const failure = assert.rejects(producer.send('t', { value: 'a' }))
   await time.run(10)
-  assert.deepEqual([events[1]?.type, events[1]?.level], ['connection-lost', 'warn'])
+  assert.deepEqual([events[2]?.type, events[2]?.level], ['connection-lost', 'warn'])
   await producer.discard()
   await failure
 })

@@ -3,8 +3,8 @@
  * it is first needed, and opened again after a loss, with growing waits. Which broker leads which partition is in
  * metadata.ts.
  *
- * A broker answers the requests of one connection in order. So a fetch that waits for records would delay everything
- * behind it. That is why there are lanes.
+ * A broker handles the requests of one connection in order. So a Fetch that waits for records, or a Produce that waits
+ * for replicas, would delay everything behind it. That is why there are lanes.
  */
 import { type Network, NetworkError } from '@ottla/base/network/network.ts'
 import type { Random } from '@ottla/base/random.ts'
@@ -22,12 +22,12 @@ import { type Backoff, backoffMs, DEFAULT_BACKOFF } from './retry.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 
 /**
- * `main` is for requests that are answered at once, `change` for changes of the cluster, which take longer. Each reader
- * has its own lane for its fetches. Each member of a group has its own lane as well: a join waits for the other
- * members, which may belong to the same program. So has each producer with transactions: the first records of a
- * transaction wait for its coordinator.
+ * `main` is for requests that are answered at once, `change` for changes of the cluster, which take longer, and `produce`
+ * for the Produce requests of all producers without transactions. Each reader has its own lane for its fetches. Each
+ * member of a group has its own lane as well: a join waits for the other members, which may belong to the same program.
+ * So has each producer with transactions: the first records of a transaction wait for its coordinator.
  */
-export type Lane = 'main' | 'change' | `reader ${number}` | `producer ${number}` | `member ${string}`
+export type Lane = 'main' | 'change' | 'produce' | `reader ${number}` | `producer ${number}` | `member ${string}`
 
 export interface Broker extends Address {
   readonly nodeId: number
@@ -135,10 +135,9 @@ export class Connections {
     const { lane = 'main' } = options
     const nowMs = this.#options.clock.monotonicMs()
     const rank = (endpoint: BrokerEndpoint): number => {
-      const main = this.#endpoint(endpoint.address, 'main')
-      if (main.isSilent(nowMs) || endpoint.isSilent(nowMs)) return 3
+      if (this.#isSilent(endpoint.address, nowMs) || endpoint.isSilent(nowMs)) return 3
       if (endpoint.isOpen) return 0
-      return main.isOpen ? 1 : 2
+      return this.#endpoint(endpoint.address, 'main').isOpen ? 1 : 2
     }
     const all = this.#candidates().map((address) => this.#endpoint(address, lane))
     const endpoints = all.toSorted((a, b) => rank(a) - rank(b))
@@ -225,6 +224,8 @@ export class Connections {
   ): Promise<BrokerConnection> {
     if (endpoint.isOpen) return endpoint.connection!
     this.#disposing.signal.throwIfAborted()
+    // The caller may have closed its lane already, and would not close a new connection.
+    signal?.throwIfAborted()
     endpoint.opening ??= this.#connect(endpoint, connectTimeoutMs).finally(() => {
       endpoint.opening = null
     })
@@ -280,6 +281,10 @@ export class Connections {
     })
   }
 
+  #isSilent(address: Address, nowMs: number): boolean {
+    return this.#endpoint(address, 'main').isSilent(nowMs) || this.#endpoint(address, 'produce').isSilent(nowMs)
+  }
+
   #isBootstrap(address: Address): boolean {
     return this.#options.bootstrap.some((one) => addressText(one) === addressText(address))
   }
@@ -292,7 +297,7 @@ export class Connections {
       this.#checkTimer = null
       const endpoints = [...this.#endpoints.values()]
       const nowMs = clock.monotonicMs()
-      const isHeard = (address: Address): boolean => !this.#endpoint(address, 'main').isSilent(nowMs)
+      const isHeard = (address: Address): boolean => !this.#isSilent(address, nowMs)
       // If all brokers are silent, there is none to ask.
       if (endpoints.some((endpoint) => endpoint.isSilent(nowMs)) && this.#candidates().some(isHeard)) onSilent()
       if (endpoints.some((endpoint) => endpoint.isOpen || endpoint.opening !== null)) this.#checkLater()

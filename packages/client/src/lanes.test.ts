@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { createTopics } from './admin.ts'
 import { openClient } from './client.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './fake-broker.ts'
@@ -39,6 +40,31 @@ test('records are acknowledged while the first records of a transaction wait for
   assert.equal(broker.count(Produce), 1)
   await settled(time, new Producer(client).send('t', { partition: 0, value: 'y' }), 100)
 })
+
+test('the main lane, which carries commits and heartbeats, is served while a Produce waits for replicas', async () => {
+  const { time, broker, open } = await fakeCluster()
+  broker.on(Produce, () => Promise.withResolvers<null>().promise)
+  const client = await open()
+  new Producer(client).send('t', { value: 'x' }).catch(() => {})
+  await time.run(100)
+  assert.equal(broker.count(Produce), 1)
+  const connection = await settled(time, client.connections.to(1, 'main'))
+  await settled(time, connection.request(Metadata, { topics: [] }))
+})
+
+for (const version of [1, 2] as const) {
+  test(`version ${version}: closing a producer aborts its transaction while its Produce waits for replicas`, async () => {
+    const { time, broker, client, producer } = await transactionWorld(version)
+    broker.on(Produce, () => Promise.withResolvers<null>().promise)
+    const before = client.connections.openCount
+    producer.transaction((tx) => tx.send('t', { partition: 0, value: 'x' })).catch(() => {})
+    await time.run(100)
+    assert.equal(broker.count(Produce), 1)
+    await settled(time, Promise.all([producer.close(), producer.close()]), 100)
+    assert.equal(broker.count(EndTxn), 1)
+    assert.equal(client.connections.openCount, before)
+  })
+}
 
 test('a change of the cluster goes to a broker with an open connection', async () => {
   const { time, network, broker, ports } = await fakeCluster()

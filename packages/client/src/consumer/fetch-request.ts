@@ -101,19 +101,17 @@ export async function fetchFrom(
 }
 
 /**
- * Tells the broker that the reader will not come back, without waiting for an answer. Otherwise it keeps the session for minutes. Returns
- * false if there is nothing to tell.
+ * Closes the fetch session, without waiting for the response. Otherwise the broker keeps it for minutes. The request takes the main lane:
+ * on the reader's own it would wait behind a long poll, and the broker would keep that connection until then.
  */
-export function endSession(
-  client: Client,
-  session: FetchSession,
-  { brokerId, lane }: { brokerId: number; lane: Lane },
-): boolean {
+export function endSession(client: Client, session: FetchSession, brokerId: number): void {
   const end = session.end()
-  const connection = end === null ? null : client.connections.ready(brokerId, lane)
-  if (end === null || connection === null) return false
-  connection.send(Fetch, { ...end, maxWaitMs: 0, minBytes: 0, topics: [], forgottenTopicsData: [] }).catch(() => {})
-  return true
+  if (end === null) return
+  const request = { ...end, maxWaitMs: 0, minBytes: 0, topics: [], forgottenTopicsData: [] }
+  client.connections
+    .to(brokerId, 'main')
+    .then((connection) => connection.request(Fetch, request))
+    .catch(() => {})
 }
 
 function isReadAt(client: Client, position: PartitionPosition, brokerId: number): boolean {

@@ -201,15 +201,13 @@ export class Fetcher {
   }
 
   #disconnect(): void {
-    const { connections, ports } = this.#client
-    const lane = this.#lane
-    const ended = Array.from(this.#sessions, ([brokerId, session]) =>
-      endSession(this.#client, session, { brokerId, lane }),
-    )
+    const { connections } = this.#client
+    for (const [brokerId, session] of this.#sessions) {
+      // Without a connection the broker may be unreachable. It evicts the session itself.
+      if (connections.ready(brokerId, this.#lane) !== null) endSession(this.#client, session, brokerId)
+    }
     this.#sessions.clear()
-    // In this turn the system takes the requests that end the sessions.
-    if (ended.includes(true)) ports.timers.endOfTurn(() => connections.closeLane(lane))
-    else connections.closeLane(lane)
+    connections.closeLane(this.#lane)
   }
 
   #shift(): FetchedBatch | undefined {

@@ -52,7 +52,7 @@ async function world() {
     await reading
     await it.time.run(1000)
   }
-  return { ...it, ends, requests, values, refuse, end }
+  return { ...it, consumer, ends, requests, values, refuse, end }
 }
 
 test('from its second request on a reader has a session, names what has changed, and ends the session', async () => {
@@ -71,6 +71,13 @@ test('from its second request on a reader has a session, names what has changed,
   )
   await it.end()
   assert.match(it.requests.at(-1)!, /^7\/-1 {2}-$/)
+})
+
+test('a reader that closes during a long poll ends its session at once, on another connection', async () => {
+  const it = await world()
+  await it.time.run(1600)
+  await settled(it.time, it.consumer[Symbol.asyncDispose]())
+  assert.equal(it.requests.at(-1), '7/-1  -')
 })
 
 test('a reader whose session is refused begins another one at once, and misses nothing', async () => {

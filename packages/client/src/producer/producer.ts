@@ -53,7 +53,7 @@ export class Producer {
     this.#options = { ...PRODUCER_DEFAULTS, ...options }
     checkCompression(this.#options)
     const { acks, requestBytesMax, requestTimeoutMs, deliveryTimeoutMs, transactionalId } = this.#options
-    this.#lane = transactionalId === undefined ? 'main' : client.connections.newLane('producer')
+    this.#lane = transactionalId === undefined ? 'produce' : client.connections.newLane('producer')
     const accumulator = new RecordAccumulator({
       client,
       settings: this.#options,
@@ -175,8 +175,8 @@ export class Producer {
   async discard(): Promise<void> {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
-    await this.#transactionProtocol.leave()
     this.#client.connections.closeLane(this.#lane)
+    await this.#transactionProtocol.leave()
   }
 
   /** As `close`. */

@@ -258,13 +258,17 @@ export class TransactionProtocol {
   /**
    * For a producer that is closed: makes one attempt to abort the open transaction, so that readers need not wait for
    * transactionTimeoutMs.
+   *
+   * EndTxn gets a new connection, because a Produce may be waiting on the producer's own. If that Produce arrives after the
+   * abort, it cannot join a later transaction: the next producer with this transactional id has a newer epoch.
    */
   async leave(): Promise<void> {
     if (!this.#isStarted || this.#fenced !== null) return
     this.#isStarted = false
     const late = new AbortController()
     const giveUp = (): void => late.abort(new Error('Leaving took too long'))
-    const { client, lane } = this.#options
+    const { client } = this.#options
+    const lane = client.connections.newLane('producer')
     const timer = client.ports.timers.after(LEAVE_TIMEOUT_MS, giveUp)
     try {
       await this.#coordinator.once({ ...this.#endCall({ committed: false }), lane, signal: late.signal })
@@ -272,6 +276,7 @@ export class TransactionProtocol {
       // The coordinator aborts the transaction after transactionTimeoutMs.
     } finally {
       timer.cancel()
+      client.connections.closeLane(lane)
     }
   }
 
