@@ -62,3 +62,34 @@ test('a replica with a stale high watermark saves committed records, also if the
   await rejoin(1)
   assert.deepEqual(saved(1), ['of the last'])
 })
+
+test('a failover to a new replica that has not fetched yet saves nothing', async () => {
+  const { cluster, time, client, rejoin } = await fixture('new replica')
+  await using _ = cluster
+  for (const id of [2, 3]) cluster.network.cut('broker-1', `broker-${id}`)
+  await time.until(createTopics(client, [{ name: 'new', assignments: [[1, 2, 3]] }]))
+  const producer = new Producer(client, { acks: 1 })
+  await time.until(producer.send('new', { value: 'unreplicated' }))
+  await time.until(producer[Symbol.asyncDispose]())
+  await cluster.stopBroker(1)
+  for (const id of [2, 3]) cluster.network.heal('broker-1', `broker-${id}`)
+  await rejoin(1)
+  await time.untilTrue(() => cluster.image.topicsByName.get('new')!.partitions[0]!.isr.length === 3)
+  assert.deepEqual(savedRecords(cluster.disk(1), { topic: 'new', partition: 0 }), [])
+})
+
+test('a clean restart of all brokers saves nothing', async () => {
+  const { cluster, time, state, send, rejoin, saved } = await fixture('clean restart')
+  await using _ = cluster
+  await send('committed', 'all')
+  await time.run(1000)
+  for (const id of [2, 3]) cluster.network.cut('broker-1', `broker-${id}`)
+  await send('unreplicated', 1)
+  for (const id of cluster.ids) await cluster.stopBroker(id)
+  for (const id of [2, 3]) cluster.network.heal('broker-1', `broker-${id}`)
+  for (const id of [2, 3]) await cluster.startBroker(id)
+  await time.untilTrue(() => state().leader > 1 && state().isr.length === 2)
+  await rejoin(1)
+  assert.equal([...cluster.broker(1).partitions()][0]!.logEndOffset, 1)
+  assert.deepEqual(cluster.ids.flatMap(saved), [])
+})

@@ -309,6 +309,7 @@ export class LogOpener implements AsyncDisposable {
       logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
     }
     const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
+    const cleanShutdown = directory.wasCleanlyStopped && partitionDirectories.isAsFound(partitionName)
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,
@@ -332,6 +333,7 @@ export class LogOpener implements AsyncDisposable {
         return cleanOffsets.flush()
       },
       truncatedRecords: directory.truncatedRecords,
+      isIntact: (cleanShutdown || this.#isStarted) && !this.isOffline(topic.id, image.index),
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
       cluster: this.#host.cluster(),
@@ -342,7 +344,7 @@ export class LogOpener implements AsyncDisposable {
         settings: settings().log(topic, segmentJitter),
         remembered: recalled?.summary ?? null,
         onChecked: (bytes) => this.#progress?.checked(bytes),
-        cleanShutdown: directory.wasCleanlyStopped && partitionDirectories.isAsFound(partitionName),
+        cleanShutdown,
         ...offsets,
         lostSegment,
         compactedOffset,

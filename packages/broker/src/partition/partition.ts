@@ -61,6 +61,8 @@ export interface PartitionOptions {
    * NEVER_FAILED.
    */
   readonly failedEpoch?: number
+  /** The log is new, or was closed by a clean shutdown. */
+  readonly isIntact?: boolean
   /** A write or sync has failed: the partition refuses everything from now on. Called once at most. */
   readonly onOffline?: (partition: Partition) => void
   readonly log: LogOptions
@@ -117,6 +119,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Set while another broker leads, or none. */
   #follower: FollowerRole | null = null
   readonly #followerWork: FollowerWork = { underWay: null, recoveredEpoch: null }
+  /** The log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
+  #isIntact: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #truncatedRecords: TruncatedRecords
 
@@ -144,6 +148,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#image = options.image
     this.#rules = options.rules
     this.#log = log
+    this.#isIntact = options.isIntact === true && isTrusted(options.image, options.localBrokerId)
     this.#cluster = options.cluster
     this.#remoteStorage = options.remoteStorage ?? null
     // Recovery ended with a sync: everything that the only replica has is committed.
@@ -260,6 +265,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** The state that the controller published. */
   update(image: PartitionImage): void {
+    this.#isIntact &&= isTrusted(image, this.#localBrokerId)
     assert(image.index === this.index, 'A partition keeps its index')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs rise')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
@@ -288,7 +294,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       return
     }
     this.#follower = null
-    this.#followerWork.recoveredEpoch ??= this.leaderEpoch
+    this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
     // The copy of another log may have ended early. What comes from now on has all its deletions.
     this.removedDeletions.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) this.#leader = this.#newLeader()
@@ -402,8 +408,8 @@ export class Partition implements FollowedPartition, TieredPartition {
    * they may be elected at any time.
    */
   hasRemovedDeletionsOf(replica: ReplicaProcess, position: FetchPosition): boolean {
-    const { isr, elr = [], lastKnownElr = [] } = this.#image
-    if (isr.includes(replica.replicaId) || elr.includes(replica.replicaId)) return false
+    const { lastKnownElr = [] } = this.#image
+    if (isTrusted(this.#image, replica.replicaId)) return false
     // The same holds for a replica in doubt that has lost nothing.
     if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.highWatermark) return false
     return this.removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)
@@ -649,4 +655,8 @@ export class Partition implements FollowedPartition, TieredPartition {
 
 function isTieredAs({ remote, deletesRemote }: PartitionRules): string {
   return remote !== null ? 'tiered' : deletesRemote ? 'no longer tiered' : 'not tiered'
+}
+
+function isTrusted({ isr, elr = [] }: PartitionImage, brokerId: number): boolean {
+  return isr.includes(brokerId) || elr.includes(brokerId)
 }

@@ -5,7 +5,8 @@
  * The follower's high watermark is only a lower bound of what was committed: it lags by one fetch, and after a crash by one checkpoint.
  * But a leader of a clean election lacks committed records only if they were lost from a disk. So replicas pass on the *recovered epoch*:
  * the latest leader epoch whose leader began with a log that it had opened from its disk, and had not caught up with another leader since.
- * Records of earlier epochs that the leader lacks may have been committed. An ordinary failover does not change the recovered epoch.
+ * Records of earlier epochs that the leader lacks may have been committed. An ordinary failover does not change the recovered epoch, nor
+ * does a member of the ISR or the ELR whose log is new or was closed by a clean shutdown.
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Log } from '../../log/log.ts'
