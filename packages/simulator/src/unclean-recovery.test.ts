@@ -77,6 +77,18 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
   }
 }
 
+for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) {
+  test(`the first broker to return stays a candidate while the others are not fenced: ${JSON.stringify(options)}`, async () => {
+    await using w = await crashed(options)
+    const { cluster } = w
+    for (const id of [1, 2]) await cluster.startBroker(id)
+    await cluster.time.run(30_000)
+    assert.deepEqual([w.state().leader, w.state().lastKnownElr], [-1, [1, 2]])
+    await cluster.time.run(TIMEOUT_MS)
+    assert.equal(w.state().leader, 1)
+  })
+}
+
 test('the damaged replica waits for the other candidates, also across a controller failover', async () => {
   await using w = await crashed()
   const { cluster } = w
@@ -98,6 +110,18 @@ test('after the timeout the best live replica leads', async () => {
   assert.equal(w.state().leader, -1)
   await cluster.time.run(10_000)
   assert.equal(w.state().leader, 1)
+})
+
+test('the wait for a live candidate that cannot read its log is logged once', async () => {
+  await using w = await crashed()
+  const { cluster } = w
+  cluster.failReads(2, /t-0\/.*\.log/)
+  for (const id of cluster.ids) await cluster.startBroker(id)
+  await cluster.time.run(30_000)
+  const lines = cluster.ids.flatMap((id) => cluster.logger(id).lines)
+  const warnings = lines.filter(({ message }) => message.includes('have not reported their logs'))
+  assert.equal(warnings.length, 1)
+  assert.match(JSON.stringify(warnings), /broker 2 cannot use its log/)
 })
 
 test('an operator can end the wait with an unclean election', async () => {

@@ -32,11 +32,13 @@ export function clusterImage(
     const rest = { fenced: fenced.includes(id), lostData: false, epoch: 10 + id, revision: 10 + id }
     return [id, { ...plaintext(id), ...rest }] as const
   })
+  const live = registered.filter(([id]) => !fenced.includes(id))
   const withPartitions = { ...topic, partitions: full }
   return {
     ...emptyImage,
     revision: 20,
     brokers: new Map(registered),
+    sessions: new Map(live.map(([id, { incarnation }]) => [id, { incarnation, stopping: false, revision: 20 }])),
     topicsById: new Map([[TOPIC_ID, withPartitions]]),
     topicsByName: new Map([['t', withPartitions]]),
     features: { levels: new Map([['eligible.leader.replicas.version', 1]]), epoch: 1 },

@@ -316,8 +316,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'same-epoch-after-return',
-    focus: 'replication',
-    what: 'A leader that comes back and has lost what it had not synced goes on in the epoch in which it wrote it',
+    focus: 'packages/broker/src/metadata/controller/liveness-plans.test.ts',
+    what: 'A single replica that has lost unsynced records in a crash continues in the epoch in which it wrote them',
     edits: [
       {
         file: LIVENESS,
@@ -398,6 +398,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     focus: 'journal',
     what: 'KIP-966: a replica that has lost synced records in a crash stays in the ISR or the ELR',
     edits: [{ file: LIVENESS, from: 'brokers.filter((broker) => broker.stoppedUncleanly)', to: 'brokers.slice(0, 0)' }],
+  },
+  {
+    name: 'dead-brokers-count-as-enough',
+    focus: 'packages/simulator/src/unclean-recovery.test.ts',
+    what: 'The first broker to return after a crash of all is no candidate, because the others are not fenced yet',
+    edits: [
+      {
+        file: 'broker/src/metadata/controller/partition-change.ts',
+        from: 'rules.isEligible(id) && rules.hasSession(id)',
+        to: 'rules.isEligible(id)',
+      },
+    ],
   },
   {
     name: 'recovery-does-not-wait',

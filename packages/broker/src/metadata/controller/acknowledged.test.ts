@@ -201,10 +201,12 @@ class Life {
   /** With acks=all, or where too few are in sync with acks=1. */
   #produce(): void {
     if (this.leader === null) return
-    const { isr, elr = [] } = this.partition
+    const { isr } = this.partition
     const machine = this.#machine(this.leader)
     machine.log.push(this.#epochs.push(this.partition.leaderEpoch) - 1)
-    const isEnough = elr.length === 0 && isr.length >= requiredInSync(this.partition, this.#settings.minInSync)
+    const isEnough =
+      possibleLeaders(this.partition).length === isr.length &&
+      isr.length >= requiredInSync(this.partition, this.#settings.minInSync)
     if (!isEnough || !isr.every((id) => this.#isRunning(id))) return
     if (!this.#settings.isCaching) machine.synced = machine.log.length
     for (const id of isr) this.#follow(id)

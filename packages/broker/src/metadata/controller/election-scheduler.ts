@@ -32,6 +32,8 @@ export interface ElectionSchedulerOptions {
 
 /** Before an election that has failed is retried. */
 const RETRY_MS = 1000
+/** A live candidate may take this long to report its log before the wait is logged. */
+const REPORT_WAIT_MS = 5000
 /** The number of partitions that one log line names. */
 const NAMED_MAX = 10
 
@@ -42,6 +44,8 @@ export class ElectionScheduler implements AsyncDisposable {
   readonly #running = new Map<string, Promise<void>>()
   /** Since when each election has been due, by `keyOf`. */
   #dueSinceMs: ReadonlyMap<string, number> = new Map()
+  /** The due elections for which a missing report was logged, by `keyOf`. */
+  #logged = new Set<string>()
   #timer: Timer | null = null
 
   /** `due` returns the elections that the newest image needs. */
@@ -59,6 +63,7 @@ export class ElectionScheduler implements AsyncDisposable {
     const timeoutMs = config().int('unclean.recovery.timeout.ms')
     const known = this.#dueSinceMs
     this.#dueSinceMs = new Map(due.map(keyOf).map((key) => [key, known.get(key) ?? nowMs]))
+    this.#logged = this.#logged.intersection(this.#dueSinceMs)
     const leftMs = (one: DueElection): number => this.#dueSinceMs.get(keyOf(one))! + timeoutMs - nowMs
     const idle = due.filter((one) => !this.#running.has(keyOf(one)))
     const { waiting = [], ...ready } = Object.groupBy(idle, (one) => stepOf(one, leftMs(one)))
@@ -85,10 +90,34 @@ export class ElectionScheduler implements AsyncDisposable {
     const { timers, ended, electUncleanly } = this.#options
     const outcome = await electUncleanly(partitions, recovery)
     const isDone = !(outcome instanceof ProtocolError) && outcome.every(({ error }) => error === null)
+    if (recovery === 'complete' && !(outcome instanceof ProtocolError)) this.#logUnreported(partitions, outcome)
     if (!isDone) await pause(RETRY_MS, { timers, signal: ended })
     // After an error nothing follows, because the broker stops.
     for (const one of partitions) this.#running.delete(keyOf(one))
     this.schedule()
+  }
+
+  #logUnreported(partitions: readonly DueElection[], outcomes: readonly ElectedPartition[]): void {
+    const { clock, config, logger } = this.#options
+    const byName = new Map(outcomes.map((outcome) => [`${outcome.topic}-${outcome.index}`, outcome]))
+    const lines: string[] = []
+    for (const one of partitions) {
+      const [key, name] = [keyOf(one), `${one.topic}-${one.index}`]
+      const replicas = byName.get(name)?.replicas
+      const waitedMs = clock.monotonicMs() - (this.#dueSinceMs.get(key) ?? Infinity)
+      if (replicas === undefined || waitedMs < REPORT_WAIT_MS || this.#logged.has(key)) continue
+      this.#logged.add(key)
+      lines.push(`${name}: ${replicas}`)
+    }
+    if (lines.length === 0) return
+    logger.warn(
+      'Partitions have no leader, because live candidates have not reported their logs after an unclean shutdown: check the disks of these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
+      {
+        timeoutMs: config().int('unclean.recovery.timeout.ms'),
+        count: lines.length,
+        replicas: lines.slice(0, NAMED_MAX).join('; '),
+      },
+    )
   }
 
   #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {

@@ -192,6 +192,15 @@ test('a controller that was just elected fences no broker without a session', ()
   assert.equal(metadata.reconcile({ isGraceOver: false }), 0)
 })
 
+test('a single replica that stays the leader across a crash gets a new epoch, so that consumers detect truncation', () => {
+  const metadata = new Metadata()
+  metadata.come(1)
+  metadata.topic({ replicas: [1], isr: [1] })
+  metadata.dies(1)
+  metadata.comeBack(1, 'crash')
+  assert.deepEqual(metadata.partition(), [1, [1], [], 1])
+})
+
 test('the last in sync is not forgotten: it is an eligible leader, and leads again in a new epoch', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   for (const id of [3, 2, 1]) {

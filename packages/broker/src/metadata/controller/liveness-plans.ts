@@ -156,8 +156,8 @@ function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
 }
 
 /**
- * Unfences a broker that comes back. The partitions that it still leads get a new leader epoch first: it may have lost
- * records that were not synced, and in one epoch an offset must not stand for two records.
+ * Unfences a broker that comes back. The partitions that it still leads, which have a single replica, get a new leader epoch first: it
+ * may have lost records that were not synced, and consumers detect that truncation only by the epoch (KIP-320).
  */
 function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
   const eligible = (id: number): boolean => id === broker.id || isEligible(image, id)

@@ -16,6 +16,7 @@ const partition = (fields: Partial<PartitionImage> = {}): PartitionImage => ({
 const rules = (alive: readonly number[], fields: Partial<ElectionRules> = {}): ElectionRules => ({
   isEligible: (id) => alive.includes(id),
   minInSyncReplicas: 2,
+  hasSession: () => true,
   usesElr: true,
   ...fields,
 })
@@ -57,13 +58,23 @@ test('replicas that leave while too few stay are eligible leaders, and no longer
   assert.deepEqual([back.isr, back.elr], [[2, 3], undefined])
 })
 
-test('after min.insync.replicas is lowered, replicas that left before are no eligible leaders: records were acknowledged without them', () => {
+test('after min.insync.replicas is lowered, the ELR is cleared before the leader commits without it', () => {
   const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
   assert.deepEqual(alone.elr, [2])
   const lowered = { minInSyncReplicas: 1 }
-  const none = changePartition(alone, { isr: [] }, rules([3], lowered))
+  const cleared = changePartition(alone, {}, rules([1, 3], lowered))
+  const none = changePartition(cleared, { isr: [] }, rules([3], lowered))
   assert.deepEqual([none.isr, none.elr, none.leader], [[], [1], -1])
   assert.equal(changePartition(none, {}, rules([2, 3], lowered)).leader, -1)
+})
+
+test('a replica that leaves the ISR stays a candidate until enough other members have a session', () => {
+  const waiting = rules([2, 3], { hasSession: (id) => id === 2 })
+  assert.deepEqual(changePartition(partition({}), { isr: [2, 3] }, waiting).elr, [1])
+  const doubted = changePartition(partition({}), { doubted: [1] }, waiting)
+  assert.deepEqual([doubted.isr, doubted.lastKnownElr], [[2, 3], [1]])
+  assert.equal(changePartition(doubted, {}, waiting), doubted)
+  assert.equal(changePartition(doubted, {}, rules([2, 3])).lastKnownElr, undefined)
 })
 
 test('a replica that lost its data is no eligible leader', () => {

@@ -7,6 +7,7 @@
  * - A leader is in the ISR. A partition without a leader accepts no writes. The three sets share no member.
  * - A replica that leaves the ISR while fewer than `requiredInSync` stay in it joins the ELR. The high watermark does
  *   not move until enough replicas are back, so this replica has everything that was ever acknowledged.
+ * - Only brokers with a session count as enough. After a crash of the whole cluster, the ISR still names brokers that are dead.
  * - A replica that may have lost records in a crash is in doubt: it moves to the last known ELR, for as long as it would have
  *   been in the ELR. It leads only after the logs were compared (`replica-logs.ts`), or if there is nothing to compare it with.
  * - The change that brings the last target replica of a reassignment into the ISR also ends the reassignment.
@@ -18,6 +19,8 @@ import { NO_LEADER, type PartitionImage, requiredInSync } from '../image/metadat
 export interface ElectionRules {
   /** Whether the broker may lead or be in sync: alive, not fenced, not being stopped. */
   readonly isEligible: (brokerId: number) => boolean
+  /** False for an eligible broker while a new controller waits for its session. */
+  readonly hasSession: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
   readonly minInSyncReplicas: number
   /** Whether the feature eligible.leader.replicas.version is finalized. */
@@ -69,7 +72,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
   const { leader, ...elected } = electLeader(held, sets, { change, rules })
   const { isr } = elected
   // From now on the high watermark moves without the replicas outside the ISR.
-  const mayCommit = leader !== NO_LEADER && (!rules.usesElr || isr.length >= requiredOf(assignment, rules))
+  const mayCommit = leader !== NO_LEADER && isEnough(isr, { ...held, addingReplicas: assignment.adding }, rules)
   const { elr, lastKnownElr } = mayCommit ? { elr: [], lastKnownElr: [] } : elected
   const isOneGone = before.replicas.some((id) => !assignment.replicas.includes(id))
   const isRenewed = (change.leader === 'renewed' || isOneGone) && leader !== NO_LEADER
@@ -128,8 +131,10 @@ function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
   return staying(assignment).every((id) => isr.includes(id))
 }
 
-function requiredOf({ replicas, adding }: Assignment, rules: ElectionRules): number {
-  return requiredInSync({ replicas, addingReplicas: adding }, rules.minInSyncReplicas)
+/** Whether this ISR can commit records, so that the other replicas stop being candidates. Until then the leader commits nothing. */
+function isEnough(isr: readonly number[], partition: PartitionImage, rules: ElectionRules): boolean {
+  const live = isr.filter((id) => rules.isEligible(id) && rules.hasSession(id))
+  return live.length >= (rules.usesElr ? requiredInSync(partition, rules.minInSyncReplicas) : 1)
 }
 
 function staying({ replicas, removing }: Assignment): readonly number[] {
@@ -167,19 +172,17 @@ function nextSets(before: PartitionImage, change: PartitionChange, rules: Electi
   const { lost = [], doubted = [] } = change
   const hasLog = (id: number): boolean => before.replicas.includes(id) && !lost.includes(id)
   const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
-  const enough = rules.usesElr ? requiredInSync(before, rules.minInSyncReplicas) : 1
-  if (wanted.length >= enough) return { isr: wanted, elr: [], lastKnownElr: [] }
-  // After min.insync.replicas was lowered, the high watermark has moved without the replicas outside the ISR.
-  const hasMoved = before.leader !== NO_LEADER && before.isr.length >= enough
-  const outside = hasMoved ? [] : [...lastKnownElrOf(before), ...elrOf(before)]
+  if (isEnough(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
+  const outside = [...lastKnownElrOf(before), ...elrOf(before)]
   // In the order in which they left, so the leader is the last.
   const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
   const candidates = [...outside, ...inSync].filter((id) => hasLog(id) && !wanted.includes(id))
   const isInDoubt = (id: number): boolean => doubted.includes(id) || lastKnownElrOf(before).includes(id)
   const lastKnownElr = candidates.filter(isInDoubt)
   const elr = candidates.filter((id) => !isInDoubt(id))
+  if (rules.usesElr) return { isr: wanted, elr, lastKnownElr }
   // Without the ELR feature, the last in-sync replica stays in the ISR in its place.
-  return rules.usesElr ? { isr: wanted, elr, lastKnownElr } : { isr: elr.slice(-1), elr: [], lastKnownElr }
+  return { isr: wanted.length > 0 ? wanted : elr.slice(-1), elr: [], lastKnownElr }
 }
 
 function electLeader(

@@ -92,6 +92,7 @@ export function electionRules(
       const settings = new TopicConfig(config, topic.configs)
       rules = {
         isEligible: eligible,
+        hasSession: (id) => image.sessions.has(id),
         minInSyncReplicas: settings.number('min.insync.replicas'),
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
         usesElr,

@@ -249,7 +249,8 @@ test('after the death of a broker the reassignment continues under the new leade
   const options: LivenessOptions = { config: CONFIG, isGraceOver: false, seenSessions: new Map() }
   const begun = reassign(imageOf(), [4, 2, 3])
   const fenced = { ...begun.brokers.get(1)!, fenced: true }
-  const died = { ...begun, brokers: new Map([...begun.brokers, [1, fenced]]) }
+  const sessions = new Map([...begun.sessions].filter(([id]) => id !== 1))
+  const died = { ...begun, sessions, brokers: new Map([...begun.brokers, [1, fenced]]) }
   const after = written(died, planLiveness(died, options))
   assert.deepEqual(seen(after), {
     replicas: [4, 2, 3, 1],
