@@ -316,7 +316,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'same-epoch-after-return',
-    focus: 'packages/broker/src/metadata/controller/liveness-plans.test.ts',
+    focus: 'packages/broker/src/metadata/controller/acknowledged.test.ts',
     what: 'A single replica that has lost unsynced records in a crash continues in the epoch in which it wrote them',
     edits: [
       {
@@ -401,7 +401,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'dead-brokers-count-as-enough',
-    focus: 'packages/simulator/src/unclean-recovery.test.ts',
+    focus: 'packages/broker/src/metadata/controller/acknowledged.test.ts',
     what: 'The first broker to return after a crash of all is no candidate, because the others are not fenced yet',
     edits: [
       {

@@ -63,6 +63,8 @@ class Life {
   #incarnations = 0
   /** The leader epoch of each record, by its number. */
   readonly #epochs = [-1]
+  /** The process that has led in each leader epoch. */
+  readonly #leaders = new Map<number, string>()
 
   constructor(seed: number, isCaching: boolean) {
     this.#random = seededRandom(seed)
@@ -99,6 +101,9 @@ class Life {
   check(): void {
     if (this.leader === null) return
     const { log } = this.#machine(this.leader)
+    const { incarnation } = this.image.brokers.get(this.leader)!
+    assert.equal(this.#leaders.get(this.partition.leaderEpoch) ?? incarnation, incarnation, 'One process per epoch')
+    this.#leaders.set(this.partition.leaderEpoch, incarnation)
     const lost = [...this.#acknowledged].find((record) => !log.includes(record))
     assert.equal(lost, undefined, `Leader ${this.leader} lacks record ${lost}\n${this.history.slice(-20).join('\n')}`)
   }
@@ -126,6 +131,7 @@ class Life {
     else if (event === 'unregister' && !isRunning) this.#unregister(id)
     else if (event === 'stop' && isRunning) this.#end(id, event)
     else if (event === 'damage') this.#damage(id)
+    else if (event === 'outage') this.#outage(id)
     else if (event === 'copy') this.#copy(id)
     else if (event === 'restore' && !isRunning) this.#restore(id)
     else if (event === 'kill' || event === 'power failure') this.#end(id, event)
@@ -281,6 +287,17 @@ class Life {
     this.#end(id, 'power failure')
   }
 
+  /** All brokers crash at once, so none is fenced. Only this one keeps its records, and it returns first. */
+  #outage(id: number): void {
+    if (id !== this.leader) return
+    for (const one of IDS.filter((other) => this.#isRunning(other))) {
+      const machine = this.#machine(one)
+      Object.assign(machine, { state: 'off' }, one === id ? {} : { log: [], synced: 0 })
+      this.#put(sessionKey(one), null)
+    }
+    this.#start(id)
+  }
+
   #machine(id: number): Machine {
     return this.#machines.get(id)!
   }
@@ -345,5 +362,5 @@ test('with write.caching whoever leads has all that was acknowledged while no ma
 })
 
 test('every leader has all acknowledged records, also if crashes lose synced records of all candidates but one', async () => {
-  await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage'] })
+  await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage', 'outage'] })
 })
