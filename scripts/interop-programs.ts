@@ -260,4 +260,11 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'A rolling upgrade from a Git revision and back, under load',
     needs: ['etcd', LIBRDKAFKA, 'npm'],
   },
+  {
+    name: 'upgrade-after-crash',
+    path: 'upgrade/after-crash.ts',
+    usage: 'REVISION',
+    summary: 'An upgrade after a power failure, with a journal and open transactions',
+    needs: ['a C compiler', 'npm'],
+  },
 ]
