@@ -103,6 +103,17 @@ test('logs wait for space in a full journal, and the wait is logged and counted'
   assert.match(fixture.messages[0]!, /^The journal is full/)
 })
 
+test('the capacity is a tenth of the disk, within bounds', async () => {
+  const mebibytes = []
+  for (const diskMebibytes of [100, 10_000, 1_000_000]) {
+    const fixture = new JournalFixture()
+    fixture.disk.capacityBytes = diskMebibytes * 2 ** 20
+    await fixture.start()
+    mebibytes.push(fixture.journal.limits.capacityBytes / 2 ** 20)
+  }
+  assert.deepEqual(mebibytes, [64, 1_000, 4_096])
+})
+
 test('batches that have left the tail are copied from the segment', async () => {
   const fixture = new JournalFixture()
   fixture.tailBytes = 32 * 1024

@@ -16,7 +16,7 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 import { newIncarnation } from '../files/incarnation-file.ts'
 import { GroupWriter } from './group-writer.ts'
-import { type FlushableLog, forEachLog, type JournalFile, JournalFiles } from './journal-files.ts'
+import { type FlushableLog, forEachLog, ignoreDiskError, type JournalFile, JournalFiles } from './journal-files.ts'
 import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
 import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
 
@@ -27,17 +27,17 @@ export interface JournalLimits {
   readonly fileBytesMax?: number
   /** A checkpoint begins when the current file has this age, so that deleted records do not stay in it. */
   readonly fileMsMax?: number
-  /** For the file of a checkpoint in progress and the current one together. */
+  /** For the file of a checkpoint in progress and the current one together. Default: `capacityOf`. */
   readonly capacityBytes?: number
 }
 
-const DEFAULT_LIMITS: Required<JournalLimits> = {
-  rangeBytesMax: 64 * 1024,
-  fileBytesMax: 16 * 1024 * 1024,
-  fileMsMax: 60_000,
-  capacityBytes: 1024 * 1024 * 1024,
-}
+const MEBIBYTE = 1024 * 1024
+const DEFAULT_LIMITS = { rangeBytesMax: 64 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
+/** The capacity is a share of the disk. The upper bound limits the time of a replay. */
+const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYTE }
 const LOGS_PER_FILE = 256
+/** Limits that growth, and with it the usual time of a replay. */
+const FILE_FACTOR_MAX = 8
 /** The part of a file's capacity that is free when a checkpoint begins. Its progress releases the rest. */
 const INITIAL_SHARE = 0.25
 /** A group is copied and checksummed in one turn of the event loop. */
@@ -105,7 +105,12 @@ export class Journal {
   #isClosed = false
 
   private constructor(options: JournalOptions) {
-    const { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes } = { ...DEFAULT_LIMITS, ...options }
+    const {
+      rangeBytesMax,
+      fileBytesMax,
+      fileMsMax,
+      capacityBytes = capacityOf(options),
+    } = { ...DEFAULT_LIMITS, ...options }
     this.limits = { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes }
     this.#options = options
     this.#files = new JournalFiles(options)
@@ -238,7 +243,7 @@ export class Journal {
     const isDurable = logs.length === 0 || (await this.#commit(file))
     for (const log of logs) log.groupEnded(isDurable)
     const { fileBytesMax, capacityBytes } = this.limits
-    const bytesMax = Math.max(fileBytesMax, (fileBytesMax * file.logs.size) / LOGS_PER_FILE)
+    const bytesMax = fileBytesMax * Math.min(Math.max(1, file.logs.size / LOGS_PER_FILE), FILE_FACTOR_MAX)
     const isLarge = file.bytes >= Math.min(bytesMax, (capacityBytes / 2) * INITIAL_SHARE)
     if (isLarge && !file.isEnded) this.#startCheckpoint({ rolls: true })
   }
@@ -348,5 +353,16 @@ export class Journal {
     if (nowMs - this.#loggedMs[topic] < LOG_INTERVAL_MS) return false
     this.#loggedMs[topic] = nowMs
     return true
+  }
+}
+
+function capacityOf({ disk, directory }: JournalOptions): number {
+  try {
+    const bytes = Math.floor(disk.space(directory).totalBytes * CAPACITY.share)
+    return Math.min(Math.max(bytes, CAPACITY.bytesMin), CAPACITY.bytesMax)
+  } catch (error) {
+    // Some file systems do not report their size.
+    ignoreDiskError(error)
+    return CAPACITY.bytesMax
   }
 }
