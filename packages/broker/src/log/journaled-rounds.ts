@@ -134,6 +134,12 @@ export class JournaledRounds {
     return this.#incarnation !== null
   }
 
+  /** If another process has removed the incarnation file, the next round begins a new one. Throws DiskError. */
+  checkIncarnation(): void {
+    const id = this.#incarnation?.id
+    if (id !== undefined && !this.#disk.exists(incarnationPath(this.#directory, id))) this.#incarnation = null
+  }
+
   /** No further entry has the id. Returns the path of its file; null if no entry has it, and it stays in use. */
   endIncarnation(): string | null {
     if (this.#incarnation?.key == null) return null

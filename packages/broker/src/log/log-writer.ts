@@ -219,7 +219,7 @@ export class LogWriter implements JournaledLog {
     if (incarnationFile === null) return
     try {
       this.#state.throwIfFailed()
-      this.#options.disk.remove(incarnationFile)
+      if (this.#options.disk.exists(incarnationFile)) this.#options.disk.remove(incarnationFile)
     } catch (error) {
       this.fail('change', error)
     }
@@ -317,6 +317,7 @@ export class LogWriter implements JournaledLog {
 
   async #flush(offset: number): Promise<void> {
     try {
+      this.journaling!.checkIncarnation()
       await this.#unsynced.syncSegment(this.journaling!.lastRound!.segment, this.#settledOffset)
       if (!this.isOffline) this.#settledOffset = offset
     } catch (error) {

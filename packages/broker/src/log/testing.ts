@@ -12,7 +12,6 @@ import { DelayedRemovals } from './files/delayed-removals.ts'
 import { beginPartitionMetadata, PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 // Simulated time does not wait for what is loaded when it is needed.
 import './journal/journal.ts'
-import './journal/replay.ts'
 import { Log, type LogObserver, type LogOptions } from './log.ts'
 import { OpenSegments } from './segment/open-segments.ts'
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from './settings.ts'

@@ -29,7 +29,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     name: 'truncated-batch-replayed',
     focus: MODEL,
     what: 'A log keeps its incarnation through a truncation, and a replay brings back the removed batches',
-    edits: [{ file: LOG_WRITER, from: 'this.#options.disk.remove(incarnationFile)', to: '' }],
+    edits: [{ file: LOG_WRITER, from: 'this.#options.disk.remove(incarnationFile)', to: '{}' }],
   },
   {
     name: 'full-journal-falls-back',

@@ -8,8 +8,10 @@ import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { fileNamesIn } from '../files/file-names.ts'
 import { incarnationsIn, isIncarnationOf } from '../files/incarnation-file.ts'
-import type { JournalFiles, JournalFilesOptions } from './journal-files.ts'
-import { logKeyOf } from './journal-format.ts'
+import { directoriesOfLog, ignoreDiskError, type JournalFiles, type JournalFilesOptions } from './journal-files.ts'
+import { logKeyOf, parseLogKey } from './journal-format.ts'
+// Not loaded on demand: the process may be out of file descriptors by then.
+import { replay } from './replay.ts'
 
 /** The pause after a failed replay. Thousands of offline logs may ask for the next one. */
 const RETRY_BACKOFF_MS = 400
@@ -94,11 +96,23 @@ export class JournalRecovery {
     }
   }
 
+  /** Whether this process still holds the log, and its directory is missing. An operator may put it back. */
+  #isAwaited(logKey: string): boolean {
+    if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
+    try {
+      return directoriesOfLog(parseLogKey(logKey).name, this.#options).length === 0
+    } catch (error) {
+      ignoreDiskError(error)
+      return true
+    }
+  }
+
   /** Returns the error of a log that could not be written. Rejects with DiskError. */
   async #replayFiles(): Promise<DiskError | null> {
-    const logKeys = this.isRead ? this.#files.offlineKeys : null
+    const { offlineKeys } = this.#files
+    const awaited = new Set(offlineKeys.values().filter((key) => this.#isAwaited(key)))
+    const logKeys = this.isRead ? offlineKeys.difference(awaited) : null
     const files = this.#files.all.filter(({ logs }) => logKeys === null || logs.keys().some((key) => logKeys.has(key)))
-    const { replay } = await import('./replay.ts')
     const { logs, nextGroup } = await replay(files, { ...this.#options, logKeys })
     for (const [directory, copy] of logs.flatMap(({ error, copies }) => (error === null ? [...copies] : []))) {
       if (copy.misfit === null) this.#durableSegments.set(directory, copy.lastSegment)
@@ -108,6 +122,7 @@ export class JournalRecovery {
       this.nextGroup = nextGroup
       this.isRead = true
     }
-    return logs.find(({ error }) => error !== null)?.error ?? null
+    const missing = awaited.size > 0 ? new DiskError('The directory of an offline log is missing', 'ENOENT') : null
+    return logs.find(({ error }) => error !== null)?.error ?? missing
   }
 }

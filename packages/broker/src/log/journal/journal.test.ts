@@ -205,13 +205,29 @@ test('a log that fsyncs its own file without a pause does not delay the checkpoi
   assert.equal(fixture.journal.bytes, 0)
 })
 
-test('an offline log whose directory is removed retains no file', async () => {
+test('an offline log retains its file while its directory is missing, until it is created again', async () => {
   const { fixture, logs } = await started(1)
   await fixture.append(logs)
   logs[0]!.takeOffline(new Error('failed'))
   await fixture.disk.removeTree(logs[0]!.directory)
-  await fixture.until(fixture.journal.close())
-  assert.deepEqual([fixture.files, fixture.journal.offlineCount], [[], 0])
+  await fixture.time.run(120_000)
+  assert.equal(fixture.journal.offlineCount, 1)
+  await fixture.open('t-0')
+  await fixture.time.run(32_000)
+  assert.deepEqual([fixture.journal.bytes, fixture.journal.offlineCount], [0, 0])
+})
+
+test('a log whose incarnation file was removed gets a new one after the next checkpoint', async () => {
+  const { fixture, logs } = await started(1)
+  await fixture.append(logs)
+  const { name } = fixture.disk.list('/data/t-0').find((file) => file.name.endsWith('.incarnation'))!
+  fixture.disk.remove(`/data/t-0/${name}`)
+  await fixture.time.run(62_000)
+  for (let i = 0; i < 3; i++) await fixture.append(logs)
+  assert.equal(isJournaled(logs[0]!), true)
+  fixture.losePower(logs)
+  await fixture.start()
+  assert.equal((await fixture.open('t-0')).logEndOffset, 5)
 })
 
 test('most small groups leave the size of the file as it is, and a large group writes no zeros', async () => {

@@ -141,6 +141,10 @@ export class Journal {
   get isOn(): boolean {
     return this.#options.isOn && !this.#isClosed
   }
+  /** False while the files of the last process cannot be read. No log of the directory opens meanwhile. */
+  get isRead(): boolean {
+    return this.#recovery.isRead
+  }
   /** Whether a start would find nothing to replay. */
   get isEmpty(): boolean {
     return this.#files.all.length === 0

@@ -29,11 +29,11 @@ const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Lo
     for (const log of idle) void fixture.send(log)
     return 0
   },
-  // The files of a log are removed while the broker runs.
+  // The files of a log are removed while the broker runs, and it begins again in an empty directory.
   ({ disk }, { logs }) => {
     const log = logs.pop()!
     log.takeOffline(new Error('removed'))
-    void disk.removeTree(log.directory)
+    void disk.removeTree(log.directory).then(() => disk.makeDirectory(log.directory))
     return 0
   },
   // One log changes to large batches, and fsyncs its own file without a pause.

@@ -69,3 +69,16 @@ test('a disk that fails takes neither the records of its journal nor those of an
     for (const index of [0, 1, 2, 3]) assert.equal(one.find('T', index).log.logEndOffset, 4, `${operation}, ${index}`)
   }
 })
+
+test('new partitions avoid a log directory whose journal cannot be read', async () => {
+  const one = new PartitionsFixture({ paths: PATHS })
+  await start(one)
+  for (let i = 0; i < 2; i++) await one.append(one.find('T'))
+  one.disk.crash()
+  const { name } = one.disk.list('/a').find((file) => file.name.startsWith('.ottla_journal'))!
+  for (let i = 0; i < 10; i++) one.disk.failNext({ operation: 'open', path: `/a/${name}`, code: 'EIO' })
+  await start(one)
+  one.publish([T, { id: 'U', name: 'u', partitions: 4 }])
+  await one.until(one.partitions.opened())
+  assert.equal(one.partitions.offlineCount, 1)
+})

@@ -121,7 +121,9 @@ export class LogDirectory {
     this.#lock = lock
     this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
-    this.wasCleanlyStopped = disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
+    // No release writes the marker beside its own journal. A snapshot was copied over the directory, and the marker is not of it.
+    const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
+    this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
     this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
     this.#isJournalStale = this.wasCleanlyStopped || (properties.nodeId !== undefined && properties.reservation === '')
     this.generation = generationIn(disk, path)

@@ -112,6 +112,15 @@ test('a journal with the reservation of an earlier release is replayed', async (
   assert.deepEqual([world.disk.readFile(SEGMENT).length, world.nodeId], [2 * BATCH.length, '7'])
 })
 
+test('a journal that was copied over a cleanly stopped directory is replayed', async () => {
+  const world = new World()
+  await world.append(await world.start())
+  world.disk.crash()
+  world.disk.replaceFile('/data/.kafka_cleanshutdown', Buffer.alloc(0))
+  const { wasCleanlyStopped } = await world.start()
+  assert.deepEqual([wasCleanlyStopped, world.disk.readFile(SEGMENT).length], [false, 2 * BATCH.length])
+})
+
 test('a missing journal is logged', async () => {
   const world = new World()
   await world.append(await world.start())

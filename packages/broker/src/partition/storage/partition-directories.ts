@@ -181,7 +181,7 @@ export class PartitionDirectories {
       return own
     }
     if (this.#isRemembered(partition)) this.#tellLost(name, mayStartEmpty)
-    const online = directories.filter(({ isOffline }) => !isOffline)
+    const online = directories.filter(({ isOffline, journal }) => !isOffline && journal?.isRead !== false)
     const open = online.filter((one) => !this.#options.isCordoned(one))
     const usable = [open, online, directories].find((some) => some.length > 0)!
     const least = usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
