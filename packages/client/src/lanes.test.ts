@@ -110,3 +110,15 @@ test('a lane that is closed while it connects leaves no connection behind', asyn
   await settled(time, connecting, 1000)
   assert.equal(network.openEnds, before)
 })
+
+test('a closed producer stays a part of its client until its abort has ended, so that closing the client waits for it', async () => {
+  const { time, broker, client, producer } = await transactionWorld(2)
+  for (const api of [Produce, EndTxn]) broker.on(api, () => Promise.withResolvers<null>().promise)
+  producer.transaction((tx) => tx.send('t', { partition: 0, value: 'x' })).catch(() => {})
+  await time.run(100)
+  const closing = producer.close()
+  await time.run(100)
+  assert.deepEqual([broker.count(EndTxn), client.parts.has(producer)], [1, true])
+  await settled(time, closing, 60_000)
+  assert.equal(client.parts.has(producer), false)
+})

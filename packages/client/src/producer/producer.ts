@@ -32,6 +32,8 @@ export class Producer {
   readonly #client: Client
   readonly #options: ProducerSettings
   readonly #lane: Lane
+  /** The abort of the open transaction, once the producer is closed. */
+  #leaving: Promise<void> | null = null
   readonly #accumulator: RecordAccumulator
   readonly #sender: Sender
   readonly #transactions: Transactions | null
@@ -176,7 +178,10 @@ export class Producer {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
     this.#client.connections.closeLane(this.#lane)
-    await this.#transactionProtocol.leave()
+    // The abort needs a new connection, so `Kafka.close` and a second call must wait for it.
+    this.#leaving ??= this.#transactionProtocol.leave()
+    this.#client.parts.add(this)
+    await this.#leaving.finally(() => this.#client.parts.delete(this))
   }
 
   /** As `close`. */
