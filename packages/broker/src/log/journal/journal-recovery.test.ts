@@ -149,8 +149,8 @@ test('both copies of a log are replayed', async () => {
 test('a journal that is larger than the memory for a replay is replayed completely', async () => {
   const fixture = new JournalFixture()
   await fixture.start({ fileBytesMax: 64 * 1024 * 1024 })
-  const logs = await fixture.openLogs(40)
-  for (let i = 0; i < 16; i++) await fixture.append(logs, testBatch({ valueBytes: 60_000 }))
+  const logs = await fixture.openLogs(80)
+  for (let i = 0; i < 16; i++) await fixture.append(logs, testBatch({ valueBytes: 30_000 }))
   assert.ok(fixture.journal.bytes > 36 * 1024 * 1024)
   fixture.losePower(logs)
   await fixture.start()

@@ -27,7 +27,7 @@ test('one fsync makes the batches of all logs durable', async () => {
 test('a small range always goes to the journal, and a large one never', async () => {
   const { fixture, logs } = await started(1)
   const outcomes = []
-  for (const valueBytes of [10, 60_000, 70_000, 10]) {
+  for (const valueBytes of [10, 30_000, 40_000, 10]) {
     await fixture.append(logs, testBatch({ valueBytes }))
     outcomes.push(isJournaled(logs[0]!))
   }
@@ -233,8 +233,8 @@ test('a log whose incarnation file was removed gets a new one after the next che
 test('most small groups leave the size of the file as it is, and a large group writes no zeros', async () => {
   const { fixture, logs } = await started(1)
   const size = (): number => fixture.disk.stat(fixture.files[0]!)!.size
-  await fixture.append(logs, testBatch({ valueBytes: 60_000 }))
-  assert.equal(size(), 15 * 4096)
+  await fixture.append(logs, testBatch({ valueBytes: 32_690 }))
+  assert.equal(size(), 9 * 4096)
   const sizes = new Set<number>()
   for (let i = 0; i < 128; i++) {
     await fixture.append(logs)

@@ -32,7 +32,7 @@ export interface JournalLimits {
 }
 
 const MEBIBYTE = 1024 * 1024
-const DEFAULT_LIMITS = { rangeBytesMax: 64 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
+const DEFAULT_LIMITS = { rangeBytesMax: 32 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
 /** The capacity is a share of the disk. The upper bound limits the time of a replay. */
 const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYTE }
 const LOGS_PER_FILE = 256
