@@ -39,6 +39,7 @@ import { MetadataWatcher } from './metadata/image/metadata-watcher.ts'
 import { partitionCounter } from './metadata/image/partition-counter.ts'
 import { LeasedSession } from './metadata/membership/broker-session.ts'
 import { PeerNetwork } from './metadata/membership/peer-network.ts'
+import { confirmSession } from './metadata/membership/session-confirmation.ts'
 import { SessionRevocation } from './metadata/membership/session-revocation.ts'
 import { SilentLeaders } from './metadata/membership/silent-leaders.ts'
 import { ConnectionLimits } from './network/connection-limits.ts'
@@ -147,6 +148,7 @@ export async function assemble(
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
     hasTopic: async (topicId) => (await storage.store.read(topicKey(topicId))).entries.length > 0,
     isController: () => controller.isActive,
+    session: { isLive: () => session.isLive, confirm: () => confirmSession(brokerId, { store, watcher, session }) },
     ask: async (places, which) => {
       const byTopic = Map.groupBy(places, ({ topicId }) => topicId)
       const asked = new Map(Array.from(byTopic, ([topicId, own]) => [topicId, own.map(({ index }) => index)]))
@@ -224,10 +226,11 @@ function makeLogs(
     makeRemoteStorage,
     hasTopic,
     isController,
+    session,
     ask,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<ObjectRemoteStorageOptions, 'hasTopic' | 'isController' | 'ask'> & {
+    Pick<ObjectRemoteStorageOptions, 'hasTopic' | 'isController' | 'session' | 'ask'> & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -274,6 +277,7 @@ function makeLogs(
       image,
       hasTopic,
       isController,
+      session,
       ask,
       partitions: () => partitions.all(),
       deleteRecords: (topicId, index, offset) => partitions.deleteRecords(partitions.find(topicId, index)!, offset),

@@ -8,6 +8,7 @@ import { batchAttributes, batchBaseOffset, batchesIn, checkCrc, sealCrc } from '
 import { recordsOf } from '@ottla/protocol/records/record.ts'
 import { CACHE_PREFIX } from './log/diskless/chunk-cache.ts'
 import { verifyPath } from './log/inspection/verify.ts'
+import { QUARANTINE_MS } from './partition/diskless/object-sweep.ts'
 import type { Partition } from './partition/partition.ts'
 import type { RawClient } from './testing/raw-client.ts'
 import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from './testing/still-world.ts'
@@ -103,8 +104,8 @@ test('a disk that has changed what the broker keeps of the records does not chan
   assert.deepEqual(await readAll(opened), ['a'.repeat(5000)])
 })
 
-test('shared objects are deleted when no log needs them, also those from before a restart', async () => {
-  const opened = await open()
+test('shared objects are deleted when no log needs them, and those from before a restart after a quarantine', async () => {
+  const opened = await open({ 'retention.ms': '-1' })
   await produce(opened, ['a'])
   await using world = await opened.world.restart()
   const client = await world.connect({ isPatient: true })
@@ -113,6 +114,9 @@ test('shared objects are deleted when no log needs them, also those from before 
   await world.time.run(500_000)
   assert.equal(await count(), 2)
   await world.time.run(2_000_000)
+  assert.equal(await count(), 1)
+  world.time.jumpWall(QUARANTINE_MS)
+  await world.time.run(700_000)
   assert.equal(await count(), 0)
   assert.deepEqual(await readAll({ world, client }), ['a', 'b'])
 })

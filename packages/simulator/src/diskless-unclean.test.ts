@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { QUARANTINE_MS } from '@ottla/broker/partition/diskless/object-sweep.ts'
 import { electLeaders } from '@ottla/client/admin.ts'
 import { PLACE, tieredWorld } from './tiered-world.ts'
 
 test('a diskless partition goes on after two leaders in a row that were not in sync, without the records between', async () => {
-  const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
+  const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
   await using world = await tieredWorld({ replicas: [3, 1, 2], configs, settings })
   const { cluster } = world
@@ -14,6 +15,11 @@ test('a diskless partition goes on after two leaders in a row that were not in s
     await cluster.time.until(electLeaders(world.client, 'unclean', { partitions: [PLACE] }))
     await cluster.time.untilTrue(() => world.state().leader === id)
   }
+  const passQuarantine = async (): Promise<void> => {
+    await cluster.time.run(40_000)
+    cluster.time.jumpWall(QUARANTINE_MS)
+    await cluster.time.run(20_000)
+  }
   await world.put(4)
   await cluster.stopBroker(2)
   await world.put(6, 'lost')
@@ -22,7 +28,7 @@ test('a diskless partition goes on after two leaders in a row that were not in s
   await world.put(3, 'second')
   // Deletes the objects of all records that it has stored as the first leader.
   await cluster.startBroker(3)
-  await cluster.time.run(60_000)
+  await passQuarantine()
   for (const id of [3, 2]) await cluster.stopBroker(id)
   await leadAlone(1)
   assert.deepEqual([world.held(1).log.logStartOffset, world.held(1).logEndOffset], [0, 10])
@@ -36,6 +42,6 @@ test('a diskless partition goes on after two leaders in a row that were not in s
   )
   for (const id of [2, 3]) await cluster.startBroker(id)
   await cluster.time.untilTrue(() => world.state().isr.length === 3)
-  await cluster.time.run(60_000)
+  await passQuarantine()
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })

@@ -4,6 +4,7 @@
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import type {
+  ListOptions,
   ObjectEntry,
   ObjectPart,
   ObjectRange,
@@ -36,7 +37,7 @@ export class ProcessObjects implements ObjectStore {
     return this.#whileAlive(() => this.#store.delete(keys))
   }
 
-  list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
+  list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]> {
     return this.#whileAlive(() => this.#store.list(prefix, options))
   }
 

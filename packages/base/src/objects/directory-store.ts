@@ -25,6 +25,7 @@ import {
   assertKey,
   assertRange,
   LIST_LENGTH_MAX,
+  type ListOptions,
   type ObjectEntry,
   type ObjectFailure,
   type ObjectPart,
@@ -158,7 +159,7 @@ export class DirectoryObjectStore implements ObjectStore {
     }
   }
 
-  async list(prefix: string, { after = '' }: { readonly after?: string } = {}): Promise<readonly ObjectEntry[]> {
+  async list(prefix: string, { after = '' }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
     return await this.#attempt('list objects', async () => {
       return await firstFiles(this.#root, { prefix, after, lengthMax: LIST_LENGTH_MAX })
     })

@@ -4,6 +4,7 @@ import {
   assertKey,
   assertRange,
   LIST_LENGTH_MAX,
+  type ListOptions,
   type ObjectEntry,
   type ObjectPart,
   type ObjectRange,
@@ -58,7 +59,7 @@ export class MemoryObjectStore implements ObjectStore {
     }
   }
 
-  async list(prefix: string, { after = '' }: { readonly after?: string } = {}): Promise<readonly ObjectEntry[]> {
+  async list(prefix: string, { after = '' }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
     const keys = Array.from(this.#objects.keys()).filter((key) => key.startsWith(prefix) && key > after)
     return keys
       .toSorted((left, right) => (left < right ? -1 : 1))

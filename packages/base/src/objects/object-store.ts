@@ -23,7 +23,7 @@ export interface ObjectStore extends AsyncDisposable {
    * The first objects whose keys begin with `prefix` and come after the key `after`, in the order of the bytes of their keys. At most
    * `LIST_LENGTH_MAX`; an empty list says that there are no more.
    */
-  list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]>
+  list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]>
   /**
    * Removes what uploads have left that began before this time and did not end, as after a crash of their process. Ends those that
    * still run. The parts of such uploads cost as much as objects, and `list` does not show them. A bucket may also have uploads of other
@@ -58,6 +58,12 @@ export interface ObjectRange {
   readonly position: number
   /** At least 1. */
   readonly bytesMax: number
+  readonly signal?: AbortSignal
+}
+
+export interface ListOptions {
+  readonly after?: string
+  /** Cancels a request that is in flight. */
   readonly signal?: AbortSignal
 }
 

@@ -8,6 +8,7 @@ import {
   assertKey,
   assertRange,
   LIST_LENGTH_MAX,
+  type ListOptions,
   type ObjectEntry,
   type ObjectPart,
   type ObjectRange,
@@ -106,9 +107,9 @@ export class S3ObjectStore implements ObjectStore {
     })
   }
 
-  async list(prefix: string, { after }: { readonly after?: string } = {}): Promise<readonly ObjectEntry[]> {
+  async list(prefix: string, { after, signal: callers }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
     const { bucket: Bucket, prefix: own } = this.#place
-    return await this.#attempt('list objects', undefined, async (signal) => {
+    return await this.#attempt('list objects', callers, async (signal) => {
       let continued: string | undefined
       for (;;) {
         const request = {

@@ -8,7 +8,8 @@ test('the objects of diskless topics are counted by their outcome, on brokers th
   traffic.objects.add(3)
   traffic.failedObjects.add()
   traffic.bytes.add(900)
-  const lines = disklessMetrics({ traffic, heldBytes: 7 }).split('\n')
+  const sweep = { quarantinedObjects: 2, quarantinedBytes: 50, blockingPartitions: 1 }
+  const lines = disklessMetrics({ writer: { traffic, heldBytes: 7 }, sweep }).split('\n')
   assert.deepEqual(
     lines.filter((line) => line !== '' && !line.startsWith('#')),
     [
@@ -16,6 +17,9 @@ test('the objects of diskless topics are counted by their outcome, on brokers th
       'ottla_diskless_objects_total{outcome="failed"} 1',
       'ottla_diskless_bytes_total 900',
       'ottla_diskless_waiting_bytes 7',
+      'ottla_diskless_quarantined_objects 2',
+      'ottla_diskless_quarantined_bytes 50',
+      'ottla_diskless_sweep_blocking_partitions 1',
     ],
   )
   assert.equal(disklessMetrics(null), '')

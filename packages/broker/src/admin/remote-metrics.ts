@@ -7,10 +7,28 @@ import type { ObjectRemoteStorage } from '../partition/remote/remote-storage.ts'
 
 type Figure = keyof RemoteFigures
 
-/** Empty on a broker without diskless topics. */
-export function disklessMetrics(objects: ObjectRemoteStorage['sharedObjects']): string {
+type SharedObjects = ObjectRemoteStorage['sharedObjects']
+
+/** Empty on a broker without an object store. */
+export function disklessMetrics(objects: SharedObjects | null): string {
   if (objects === null) return ''
-  const { traffic, heldBytes } = objects
+  const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep
+  return [
+    writerMetrics(objects.writer),
+    gauge('ottla_diskless_quarantined_objects', 'Objects of other processes that await deletion', quarantinedObjects),
+    gauge('ottla_diskless_quarantined_bytes', 'The size of the quarantined objects', quarantinedBytes),
+    gauge(
+      'ottla_diskless_sweep_blocking_partitions',
+      'Partitions whose overdue merge blocks the deletion of shared objects',
+      blockingPartitions,
+    ),
+  ].join('')
+}
+
+/** Empty on a broker without diskless partitions. */
+function writerMetrics(writer: SharedObjects['writer']): string {
+  if (writer === null) return ''
+  const { traffic, heldBytes } = writer
   return [
     counter('ottla_diskless_objects_total', 'Objects with records of diskless topics', [
       [{ outcome: 'stored' }, traffic.objects.value],

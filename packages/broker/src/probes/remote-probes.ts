@@ -20,6 +20,7 @@ export const REMOTE_PROBES = {
     'diskless.merged-copy-read',
     'diskless.sweep-begun',
     'diskless.sweep-listed',
+    'diskless.objects-quarantined',
   ],
   branches: [
     'remote.upload-run-ends-early',
@@ -28,6 +29,7 @@ export const REMOTE_PROBES = {
     'diskless.merge-cache-miss',
   ],
   knobs: {
+    'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
     'remote.orphan-scan-interval-ms': [2000, 6000],
     /** Both the interval of the controller's scan, and the time for which it keeps the objects of an unknown topic. */

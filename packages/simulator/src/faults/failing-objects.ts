@@ -7,6 +7,7 @@ import { deferred } from '@ottla/base/deferred.ts'
 import {
   bytesSource,
   LIST_LENGTH_MAX,
+  type ListOptions,
   type ObjectEntry,
   type ObjectPart,
   type ObjectRange,
@@ -116,9 +117,9 @@ export class FailingObjects implements ObjectStore {
     return this.#serve(() => this.#options.store.get(key, range), { operation: 'get', signal, faults: READ_FAULTS })
   }
 
-  list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
+  list(prefix: string, { signal, ...options }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
     const run = async () => (await this.#options.store.list(prefix, options)).slice(0, this.pageLength)
-    return this.#serve(run, { operation: 'list', faults: READ_FAULTS })
+    return this.#serve(run, { operation: 'list', signal, faults: READ_FAULTS })
   }
 
   removeUploads({ beganBeforeMs }: { readonly beganBeforeMs: number }): Promise<void> {

@@ -3,6 +3,7 @@
  * place by text that occurs there and nowhere else in its file; a test says when one does not fit any more. Who changes
  * such a place changes the edit with it, so that it is the same bug still. Pure data.
  */
+import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 
 export interface Edit {
@@ -924,8 +925,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: OBJECT_SWEEP,
-        from: 'number < settledNumber',
-        to: 'number < Math.max(settledNumber, this.#options.writer()!.settledNumber)',
+        from: 'this.#sweep(one)',
+        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.settledNumber } })',
       },
     ],
   },
@@ -979,5 +980,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
 ]

@@ -1,7 +1,8 @@
 /** The bucket as an operator sees it with the store's own tools: without the faults and the latency that brokers get. */
 import { bytesSource, type ObjectStore } from '@ottla/base/objects/object-store.ts'
 import { seededRandom } from '@ottla/base/random.ts'
-import { objectPrefix } from '@ottla/broker/log/diskless/reference.ts'
+import { DeletedObjects } from '@ottla/broker/log/diskless/deleted-objects.ts'
+import { objectPrefix, parseObjectKey } from '@ottla/broker/log/diskless/reference.ts'
 import { type Manifest, ManifestError } from '@ottla/broker/log/remote/manifest.ts'
 import { ManifestObjects } from '@ottla/broker/log/remote/manifest-objects.ts'
 import type { SimulatedCluster } from '../cluster.ts'
@@ -37,6 +38,19 @@ export class Bucket {
       if (page.length === 0) return keys
       keys.push(...page.map(({ key }) => key))
     }
+  }
+
+  /** The keys of the shared objects that the ledger of their broker does not have in quarantine. */
+  async unquarantinedKeys(): Promise<string[]> {
+    const { clusterId } = this.#cluster.image
+    const ledgers = new DeletedObjects({ store: this.#store, clusterId: () => clusterId })
+    const keys: string[] = []
+    for (const key of await this.keys(this.sharedPrefix)) {
+      const { brokerId, writer, number } = parseObjectKey(clusterId, key)!
+      const { quarantined } = await ledgers.read(brokerId)
+      if (number >= (quarantined.get(writer)?.belowNumber ?? 0)) keys.push(key)
+    }
+    return keys
   }
 
   /** Null if the partition has none, or if a part of it is missing. */

@@ -124,7 +124,9 @@ export class FinalChecks {
   }
 
   async #unneededObjects(): Promise<string | null> {
-    const shared = await this.#bucket.keys(this.#bucket.sharedPrefix)
+    const shared = await (this.#isShortened('diskless.quarantine-ms')
+      ? this.#bucket.keys(this.#bucket.sharedPrefix)
+      : this.#bucket.unquarantinedKeys())
     if (shared.length > 0) return `orphaned: ${shared.length} shared objects stay after the merge, such as ${shared[0]}`
     if (!this.#isShortened('remote.deleted-topic-delay-ms')) return null
     for (const { id, name } of this.#options.operator.deletedTopics) {

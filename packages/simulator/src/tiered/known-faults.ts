@@ -27,18 +27,6 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
     anomaly: /^(skip|lost|stuck: a consumer)/,
   },
   {
-    name: 'sweep-deletes-first-objects',
-    summary: 'A sweep with a slow LIST deletes the first shared objects that its own broker writes meanwhile',
-    features: ['slow-list-with-diskless', 'brokers-without-diskless-partitions'],
-    anomaly: /^(skip|lost)/,
-  },
-  {
-    name: 'old-process-sweeps-successor',
-    summary: 'A replaced process that still reaches the bucket deletes the shared objects of its successor',
-    features: ['replaced-process-with-diskless', 'brokers-without-diskless-partitions'],
-    anomaly: /^(skip|lost)/,
-  },
-  {
     name: 'merge-never-ends',
     summary: 'A merge reads its objects one by one within the timeout of its PUT, so that every retry times out',
     features: ['slow-get-with-diskless'],

@@ -4,7 +4,7 @@ import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
 import { bytesSource } from '@ottla/base/objects/object-store.ts'
 import { batchBaseOffset, batchLastOffset, batchRecordCount, checkCrc } from '@ottla/protocol/records/batch.ts'
 import { testBatch } from '../testing.ts'
-import { DeletedObjects } from './deleted-objects.ts'
+import { DeletedObjects, QUARANTINED_MAX } from './deleted-objects.ts'
 import { deletedKey, formatReference, isReference } from './reference.ts'
 
 const [FIRST, SECOND] = ['AAAAAAAAAAAAAAAAAAAAAA', 'BAAAAAAAAAAAAAAAAAAAAA'] as const
@@ -14,12 +14,16 @@ function referenceTo({ writer = FIRST as string, number = 0, brokerId = 1 }): Bu
   return formatReference(batch, { object: { writer, brokerId, number, bytes: 1000 }, position: 0, size: batch.length })
 }
 
+function add(objects: DeletedObjects, deleted: ReadonlyMap<string, number>): Promise<unknown> {
+  return objects.update(1, () => ({ deleted, quarantined: new Map() }))
+}
+
 test('only references to objects that were deleted lose their records, and keep their offsets', async () => {
   const store = new MemoryObjectStore()
   const open = () => new DeletedObjects({ store, clusterId: () => 'c' })
-  await open().add(1, new Map([[FIRST, 5]]))
-  await open().add(1, new Map([[SECOND, 2]]))
-  await open().add(1, new Map([[FIRST, 3]]))
+  await add(open(), new Map([[FIRST, 5]]))
+  await add(open(), new Map([[SECOND, 2]]))
+  await add(open(), new Map([[FIRST, 3]]))
   const lost = [referenceTo({ number: 4 }), referenceTo({ writer: SECOND, number: 1 })]
   const others = [
     referenceTo({ number: 5 }),
@@ -43,17 +47,31 @@ test('a list that cannot be read gives up nothing, and is written anew', async (
   await store.put(deletedKey('c', 1), bytesSource(Buffer.from('{')))
   const reference = referenceTo({})
   assert.deepEqual(await deleted.emptied([reference]), [reference])
-  await deleted.add(1, new Map([[FIRST, 1]]))
+  await add(deleted, new Map([[FIRST, 1]]))
   assert.equal((await deleted.emptied([reference]))[0]!.length, 61)
 })
 
 test('the list keeps the newest writers', async () => {
   const deleted = new DeletedObjects({ store: new MemoryObjectStore(), clusterId: () => 'c' })
   const writers = Array.from({ length: 1001 }, (_, at) => String(at).padStart(21, 'A').padEnd(22, 'A'))
-  await deleted.add(1, new Map(writers.map((writer) => [writer, 1])))
+  await add(deleted, new Map(writers.map((writer) => [writer, 1])))
   const left = await deleted.emptied([writers[0]!, writers[1]!].map((writer) => referenceTo({ writer })))
   assert.deepEqual(
     left.map((batch) => isReference(batch, 0)),
     [true, false],
   )
+})
+
+test('a full ledger has the form and the size that earlier releases read', async () => {
+  const store = new MemoryObjectStore()
+  const objects = new DeletedObjects({ store, clusterId: () => 'c' })
+  const writers = Array.from({ length: 1000 }, (_, at) => String(at).padStart(22, 'A'))
+  const deleted = new Map(writers.map((writer) => [writer, 2 ** 32]))
+  const entry = { belowNumber: 2 ** 32, sinceMs: 1_700_000_000_000 }
+  const quarantined = new Map(writers.slice(0, QUARANTINED_MAX).map((writer) => [writer, entry]))
+  await objects.update(1, () => ({ deleted, quarantined }))
+  const { content } = await store.get(deletedKey('c', 1), { position: 0, bytesMax: 64 * 1024 })
+  const { version, writers: stored } = JSON.parse(content.toString())
+  assert.deepEqual([version, stored], [1, [...deleted]])
+  assert.deepEqual((await objects.read(1)).quarantined, quarantined)
 })

@@ -58,6 +58,8 @@ export interface SharedObject {
   readonly bytes: number
 }
 
+export type ObjectName = Omit<SharedObject, 'bytes'>
+
 export interface BatchPlace {
   readonly object: SharedObject
   readonly position: number
@@ -142,7 +144,7 @@ export function restorePart(part: Buffer, at: number, reference: Buffer): void {
   if (at < head.length) head.copy(part, 0, at)
 }
 
-/** The list of the broker's objects that were deleted: see deleted-objects.ts. */
+/** The ledger of the broker's deleted and quarantined objects: see deleted-objects.ts. */
 export function deletedKey(clusterId: string, brokerId: number): string {
   return `${DELETED_PREFIX}${clusterId}/${brokerId}`
 }
@@ -152,8 +154,18 @@ export function objectPrefix(clusterId: string, brokerId?: number): string {
   return `diskless/${clusterId}/${brokerId === undefined ? '' : `${brokerId}/`}`
 }
 
-export function objectKey(clusterId: string, { brokerId, writer, number }: SharedObject): string {
-  return `${objectPrefix(clusterId, brokerId)}${writer}/${numberText({ number })}`
+export function writerPrefix(clusterId: string, { brokerId, writer }: Omit<ObjectName, 'number'>): string {
+  return `${objectPrefix(clusterId, brokerId)}${writer}/`
+}
+
+export function objectKey(clusterId: string, object: SharedObject): string {
+  return `${writerPrefix(clusterId, object)}${numberText(object)}`
+}
+
+/** Null if the key, which begins with the cluster's `objectPrefix`, is not that of a shared object. */
+export function parseObjectKey(clusterId: string, key: string): ObjectName | null {
+  const match = /^(0|[1-9]\d{0,9})\/([\w-]{22})\/(\d{10})$/.exec(key.slice(objectPrefix(clusterId).length))
+  return match === null ? null : { brokerId: Number(match[1]), writer: match[2]!, number: Number(match[3]) }
 }
 
 function numberText({ number }: Pick<SharedObject, 'number'>): string {

@@ -31,3 +31,12 @@ test('an unanswered listing is hedged', async () => {
   assert.equal((await time.until(store.list(''))).length, 1)
   assert.ok(time.monotonicMs() < 2_000)
 })
+
+test('a listing is cancelled once its hedged request is answered', async () => {
+  const time = new FakeTime()
+  const objects = new MemoryObjectStore({ clock: time })
+  const signals: (AbortSignal | undefined)[] = []
+  objects.list = (_, options) => (signals.push(options?.signal) === 1 ? deferred<never>().promise : Promise.resolve([]))
+  await time.until(new TimedStore(objects, { clock: time, timers: time }).list(''))
+  assert.equal(signals[0]?.aborted, true)
+})

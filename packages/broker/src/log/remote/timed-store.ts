@@ -4,6 +4,7 @@
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import {
+  type ListOptions,
   type ObjectEntry,
   type ObjectPart,
   type ObjectRange,
@@ -64,9 +65,9 @@ export class TimedStore implements AsyncDisposable {
     return this.#within(this.#limits, () => this.#store.delete(keys))
   }
 
-  list(prefix: string, options?: { readonly after?: string }): Promise<readonly ObjectEntry[]> {
+  list(prefix: string, options?: Omit<ListOptions, 'signal'>): Promise<readonly ObjectEntry[]> {
     return this.#lists.run(0, (signal) =>
-      this.#within({ ...this.#limits, signal }, () => this.#store.list(prefix, options)),
+      this.#within({ ...this.#limits, signal }, (ended) => this.#store.list(prefix, { ...options, signal: ended })),
     )
   }
 

@@ -1,14 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
 import { bytesSource } from '@ottla/base/objects/object-store.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
 import { objectKey } from '../../log/diskless/reference.ts'
 import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
-import { type AskLeaders, ObjectSweep } from './object-sweep.ts'
+import { type AskLeaders, ObjectSweep, QUARANTINE_MS } from './object-sweep.ts'
 
 const OWN = 1
 const WRITER = 'AAAAAAAAAAAAAAAAAAAAAA'
+const OTHER = 'BAAAAAAAAAAAAAAAAAAAAA'
+const ROUND_MS_MAX = 60_000
 
 /** Two diskless partitions and an ordinary one. What their leaders answer is the test's to set. */
 async function world() {
@@ -16,33 +20,40 @@ async function world() {
   const configs = new Map([['diskless.enable', 'true']])
   const partitions = [{ index: 0 }, { index: 1 }]
   const topicsById = new Map<string, unknown>([
-    ['diskless', { id: 'diskless', partitions, configs }],
+    ['diskless', { id: 'diskless', name: 'd', partitions, configs }],
     ['other', { id: 'other', partitions, configs: new Map() }],
   ])
-  const image = { clusterId: 'c', brokers: new Map([[OWN, {}]]), topicsById } as unknown as MetadataImage
+  const brokers = new Map([OWN, 10].map((id) => [id, {}]))
+  const image = { clusterId: 'c', brokers, topicsById } as unknown as MetadataImage
   const ends: (number | null)[] = [0, 0]
   const starts: (number | null)[] = [0, 0]
   const writer = { id: WRITER, settledNumber: 0 }
-  const now = { asked: (): void => undefined }
+  const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true }
   const ask: AskLeaders = async (places, which) => {
     assert.ok(places.every(({ topicId }) => topicId === 'diskless'))
     const answers = which === 'log end' ? [...ends] : [...starts]
-    now.asked()
+    await now.asked()
     return ({ index }) => answers[index]!
   }
-  const sweep = new ObjectSweep({
-    store,
-    deleted: new DeletedObjects({ store, clusterId: () => 'c' }),
-    brokerId: OWN,
-    writer: () => writer,
-    image: () => image,
-    isController: () => true,
-    ask,
-  })
+  const [time, logger] = [new FakeTime(), new MemoryLogger()]
+  const start = () =>
+    new ObjectSweep({
+      store,
+      deleted: new DeletedObjects({ store, clusterId: () => 'c' }),
+      clock: time,
+      logger,
+      brokerId: OWN,
+      writer: () => (now.hasWriter ? writer : null),
+      image: () => image,
+      isController: () => true,
+      session: { isLive: () => now.isLive, confirm: async () => now.isLive && now.isRegistered },
+      ask,
+      roundMsMax: () => ROUND_MS_MAX,
+    })
   const put = (number: number, { brokerId = OWN, id = WRITER } = {}) =>
     store.put(objectKey('c', { writer: id, brokerId, number, bytes: 1 }), bytesSource(Buffer.alloc(1)))
   const left = async () => (await store.list('diskless/')).map(({ key }) => key.split('/').slice(2).join('/'))
-  return { sweep, ends, starts, writer, topicsById, now, put, left }
+  return { sweep: start(), start, store, time, logger, brokers, ends, starts, writer, topicsById, now, put, left }
 }
 
 const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
@@ -100,15 +111,112 @@ test('a log that has become shorter in an unclean election does not hold up the 
   assert.equal(await w.sweep.run(), true)
 })
 
-test('objects of earlier processes and of removed brokers go, and those of other brokers stay', async () => {
+test('objects of other processes and of removed brokers are deleted after a quarantine that survives restarts', async () => {
   const w = await world()
-  const others = [
-    { id: 'BAAAAAAAAAAAAAAAAAAAAA' },
-    { id: 'CAAAAAAAAAAAAAAAAAAAAA', brokerId: 7 },
-    { id: 'DAAAAAAAAAAAAAAAAAAAAA', brokerId: 7 },
-  ]
-  for (const one of others) await w.put(0, one)
-  await w.put(0)
+  const registered = { id: 'EAAAAAAAAAAAAAAAAAAAAA', brokerId: 10 }
+  const removed = ['CAAAAAAAAAAAAAAAAAAAAA', 'DAAAAAAAAAAAAAAAAAAAAA'].map((id) => ({ id, brokerId: 7 }))
+  for (const one of [{ id: OTHER }, registered, ...removed, {}]) await w.put(0, one)
+  await w.store.put('diskless/c/1/notes', bytesSource(Buffer.alloc(1)))
   assert.equal(await w.sweep.run(), true)
+  assert.deepEqual(w.sweep.stats, { quarantinedObjects: 3, quarantinedBytes: 3, blockingPartitions: 0 })
+  w.time.jumpWall(QUARANTINE_MS - 1)
+  const restarted = w.start()
+  assert.equal(await restarted.run(), true)
+  assert.equal((await w.left()).length, 6)
+  const warnings = w.logger.lines.filter(({ level }) => level === 'warn')
+  assert.equal(warnings.length, 3)
+  assert.deepEqual(warnings[0]!.fields, { prefix: `diskless/c/1/${OTHER}/`, objects: 1, bytes: 1 })
+  w.time.jumpWall(1)
+  assert.equal(await restarted.run(), true)
+  assert.deepEqual(await w.left(), [OBJECT(0), '1/notes', `10/${registered.id}/0000000000`])
+  assert.equal(restarted.stats.quarantinedObjects, 0)
+})
+
+test('the quarantine of a writer that is alive, as in a copy of the cluster, does not end', async () => {
+  const w = await world()
+  for (const number of [0, 1, 2]) {
+    await w.put(number, { id: OTHER })
+    assert.equal(await w.sweep.run(), true)
+    w.time.jumpWall(QUARANTINE_MS)
+  }
+  assert.equal((await w.left()).length, 3)
+})
+
+test('objects stay after their quarantine while a log may refer to them, and later ones are not part of the round', async () => {
+  const w = await world()
+  await w.put(0, { id: OTHER })
+  await w.sweep.run()
+  w.time.jumpWall(QUARANTINE_MS)
+  w.ends[0] = 5
+  assert.equal(await w.sweep.run(), false)
+  await w.put(1, { id: OTHER })
+  assert.equal((await w.left()).length, 2)
+  w.starts[0] = 5
+  assert.equal(await w.sweep.run(), true)
+  assert.deepEqual(await w.left(), [`${OWN}/${OTHER}/0000000001`])
+})
+
+test('the first object of this process stays, whichever listing it is written during', async () => {
+  for (const slow of [1, 2, 3]) {
+    const w = await world()
+    w.now.hasWriter = false
+    const list = w.store.list.bind(w.store)
+    let lists = 0
+    w.store.list = async (...asked) => {
+      if (++lists === slow) {
+        w.now.hasWriter = true
+        await w.put(0)
+        w.writer.settledNumber = 1
+        w.ends[0] = 100
+      }
+      return await list(...asked)
+    }
+    await w.sweep.run()
+    await w.sweep.run()
+    assert.deepEqual([await w.left(), w.logger.lines], [[OBJECT(0)], []])
+  }
+})
+
+test('a process without a session sends no request, and one that is replaced during a round deletes nothing', async () => {
+  const w = await world()
+  await w.put(0)
+  w.writer.settledNumber = 1
+  w.now.asked = () => Object.assign(w.now, { isRegistered: false })
+  assert.equal(await w.sweep.run(), false)
   assert.deepEqual(await w.left(), [OBJECT(0)])
+  w.now.isLive = false
+  w.store.list = () => assert.fail('the store is listed')
+  assert.equal(await w.sweep.run(), false)
+})
+
+test('an interrupted deletion is finished by the next process without a quarantine', async () => {
+  const w = await world()
+  await w.put(0)
+  w.writer.settledNumber = 1
+  const remove = w.store.delete.bind(w.store)
+  w.store.delete = () => Promise.reject(new Error('interrupted'))
+  await assert.rejects(w.sweep.run(), /interrupted/)
+  w.store.delete = remove
+  w.now.hasWriter = false
+  assert.equal(await w.start().run(), true)
+  assert.deepEqual(await w.left(), [])
+})
+
+test('a partition that blocks the round is named in the log and counted', async () => {
+  const w = await world()
+  await w.put(0)
+  w.ends[1] = 5
+  await w.sweep.run()
+  assert.equal(w.sweep.stats.blockingPartitions, 0)
+  await w.time.run(ROUND_MS_MAX)
+  await w.sweep.run()
+  await w.sweep.run()
+  assert.deepEqual(
+    w.logger.lines.map(({ fields }) => fields),
+    [{ partitions: 'd-1', count: 1, waitedMs: ROUND_MS_MAX }],
+  )
+  assert.equal(w.sweep.stats.blockingPartitions, 1)
+  w.starts[1] = 5
+  await w.sweep.run()
+  assert.equal(w.sweep.stats.blockingPartitions, 0)
 })

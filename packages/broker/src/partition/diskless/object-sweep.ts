@@ -1,19 +1,35 @@
 /**
  * Deletes shared objects that no log needs any more.
  *
- * References to an object can only be in logs of partitions that its writer led. So once every batch of an object was answered, it is enough
- * to ask the leader of each diskless partition where its log ends, and to wait until the log begins there or later: by then tiered storage has
- * the records, or nobody wants them. No clock is compared. A round does this for all objects that the broker has written until then, and
- * those of its earlier processes. Objects of brokers that were removed from the cluster are left to the controller.
+ * A round first fixes its set of objects. Then it asks the leader of each diskless partition where its log ends, and waits until the log
+ * starts there or later: by then tiered storage has the records, or they have expired. A round needs a session, which the metadata store
+ * confirms before the first leader is asked and again before anything is deleted.
  *
- * A follower may still have references to objects that are gone. It reads the copies then (diskless-log.ts).
+ * That is proof only for objects that this process has written: it has appended all references to them itself. Any other writer under this
+ * broker's id may be an earlier process, but also a later one that a restored backup does not know, or one in a copy of the cluster. Its
+ * objects go into quarantine, and a round deletes them only after days in which it has written no more. The controller does the same for
+ * brokers that were removed from the cluster.
+ *
+ * A follower may still have references to objects that are gone. It reads the merged segments then (diskless-log.ts).
  */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
 import { isDiskless } from '../../config.ts'
-import type { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
-import { objectPrefix } from '../../log/diskless/reference.ts'
+import {
+  type DeletedObjects,
+  type Ledger,
+  QUARANTINED_MAX,
+  type Quarantine,
+} from '../../log/diskless/deleted-objects.ts'
+import { type FoundWriter, ObjectListing } from '../../log/diskless/object-listing.ts'
+import { writerPrefix } from '../../log/diskless/reference.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../probes/probes.ts'
+
+export const QUARANTINE_MS = 3 * 24 * 3_600_000
+/** In one log line. */
+const NAMED_PARTITIONS_MAX = 10
 
 export interface Place {
   readonly topicId: Uuid
@@ -26,79 +42,127 @@ export type AskLeaders = (
   which: 'log end' | 'local start',
 ) => Promise<(place: Place) => number | null>
 
+export interface SweepSession {
+  /** By the clock of this process. */
+  readonly isLive: () => boolean
+  /** Whether the metadata store still has this process as the broker. If so, the image has all changes from before the call. */
+  readonly confirm: () => Promise<boolean>
+}
+
 export interface ObjectSweepOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>
-  readonly deleted: Pick<DeletedObjects, 'add'>
+  readonly deleted: Pick<DeletedObjects, 'update'>
+  readonly clock: Clock
+  readonly logger: Logger
   readonly brokerId: number
   /** What this process writes; null if it has written nothing yet. */
   readonly writer: () => { readonly id: Uuid; readonly settledNumber: number } | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
+  readonly session: SweepSession
   readonly ask: AskLeaders
+  /** A round that takes longer is reported as blocked. */
+  readonly roundMsMax: () => number
 }
 
-/** A writer that was removed from the cluster with its broker. */
-interface RemovedWriter {
+export interface SweepStats {
+  /** As of the last round. */
+  readonly quarantinedObjects: number
+  readonly quarantinedBytes: number
+  /** The partitions for which an overdue round waits. */
+  readonly blockingPartitions: number
+}
+
+/** The objects of a round under one broker id. */
+interface Candidates {
   readonly brokerId: number
-  /** Of its objects. */
-  readonly prefix: string
+  /** Of this process: those below this number. */
+  readonly own: Pick<FoundWriter, 'id' | 'belowNumber'> | null
+  readonly others: readonly FoundWriter[]
 }
 
 interface Round {
-  /** Of the objects of this process, those below this number. */
-  readonly settledNumber: number
-  readonly removed: readonly RemovedWriter[]
+  readonly candidates: readonly Candidates[]
   /** Diskless partitions whose logs may still have a reference. */
   readonly waiting: Map<string, Place & { endOffset: number | null }>
+  readonly beganMs: number
+  /** When it was last reported as blocked. */
+  reportedMs: number | null
 }
 
 export class ObjectSweep {
   readonly #options: ObjectSweepOptions
+  readonly #listing: ObjectListing
   #round: Round | null = null
+  #quarantined: readonly FoundWriter[] = []
 
   constructor(options: ObjectSweepOptions) {
     this.#options = options
+    this.#listing = new ObjectListing({ store: options.store, clusterId: () => options.image().clusterId })
   }
 
-  /** Goes on with the round, and deletes its objects at its end. Resolves with whether it has ended. Rejects with ObjectStoreError. */
+  get stats(): SweepStats {
+    return {
+      quarantinedObjects: this.#quarantined.reduce((sum, { objects }) => sum + objects, 0),
+      quarantinedBytes: this.#quarantined.reduce((sum, { bytes }) => sum + bytes, 0),
+      blockingPartitions: this.#round?.reportedMs == null ? 0 : this.#round.waiting.size,
+    }
+  }
+
+  /** Continues the round, and deletes its objects at its end. Resolves with whether it has ended. Rejects with ObjectStoreError. */
   async run(): Promise<boolean> {
-    this.#round ??= await this.#begin()
-    const { waiting } = this.#round
+    const { session, probes } = this.#options
+    if (!session.isLive()) return this.#abandon()
+    if (this.#round === null) {
+      const candidates = await this.#findCandidates()
+      // The image must have every topic that was created before these objects were written.
+      if (candidates.length > 0 && !(await session.confirm())) return false
+      this.#round = this.#roundFor(candidates)
+    }
+    const round = this.#round
+    const { waiting, candidates } = round
     await this.#learnEnds(waiting)
     await this.#dropDone(waiting)
+    this.#reportIfBlocked(round)
     if (waiting.size > 0) return false
-    await this.#delete(this.#round)
+    if (candidates.length > 0 && !(await session.confirm())) return this.#abandon()
+    probes?.reach('diskless.sweep-begun')
+    const quarantined: FoundWriter[] = []
+    for (const one of candidates) quarantined.push(...(await this.#sweep(one)))
+    this.#quarantined = quarantined
     this.#round = null
     return true
   }
 
-  async #begin(): Promise<Round> {
-    const { writer, isController, image } = this.#options
-    // Before any leader is asked: what is answered later may not be in the logs yet.
-    const settledNumber = writer()?.settledNumber ?? 0
-    const removed = isController() ? await this.#removedWriters() : []
+  /** Without a session, this broker may have answered for partitions that others lead. */
+  #abandon(): false {
+    this.#round = null
+    return false
+  }
+
+  async #findCandidates(): Promise<Candidates[]> {
+    const { brokerId: ownId, writer, isController, image } = this.#options
+    const removed = isController() ? (await this.#listing.brokerIds()).filter((id) => !image().brokers.has(id)) : []
+    const candidates: Candidates[] = []
+    for (const brokerId of new Set([ownId, ...removed])) {
+      // This process may write its first object during the listing.
+      const isOwn = (id: Uuid): boolean => id === writer()?.id
+      const { others, hasOwn } = await this.#listing.writersOf(brokerId, { isOwn })
+      // Before any leader is asked: batches that are answered later may not be in the logs yet.
+      const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.settledNumber } : null
+      if (own !== null || others.length > 0) candidates.push({ brokerId, own, others })
+    }
+    return candidates
+  }
+
+  #roundFor(candidates: readonly Candidates[]): Round {
+    const { image, clock } = this.#options
     const waiting: Round['waiting'] = new Map()
-    for (const { id: topicId, partitions, configs } of image().topicsById.values()) {
+    for (const { id: topicId, partitions, configs } of candidates.length > 0 ? image().topicsById.values() : []) {
       if (!isDiskless(configs)) continue
       for (const { index } of partitions) waiting.set(`${topicId} ${index}`, { topicId, index, endOffset: null })
     }
-    return { settledNumber, removed, waiting }
-  }
-
-  async #removedWriters(): Promise<RemovedWriter[]> {
-    const { store, image } = this.#options
-    const { clusterId, brokers } = image()
-    const root = objectPrefix(clusterId)
-    const found: RemovedWriter[] = []
-    for (let after = root; ; ) {
-      const [first] = await store.list(root, { after })
-      if (first === undefined) return found
-      const [brokerId, writer] = first.key.slice(root.length).split('/')
-      const prefix = `${root}${brokerId}/${writer}/`
-      if (!brokers.has(Number(brokerId))) found.push({ brokerId: Number(brokerId), prefix })
-      // Behind all keys of the writer: the next character after the slash.
-      after = `${root}${brokerId}/${writer}0`
-    }
+    return { candidates, waiting, beganMs: clock.monotonicMs(), reportedMs: null }
   }
 
   async #learnEnds(waiting: Round['waiting']): Promise<void> {
@@ -124,43 +188,75 @@ export class ObjectSweep {
     }
   }
 
-  async #delete({ settledNumber, removed }: Round): Promise<void> {
-    const { brokerId, image, probes } = this.#options
-    probes?.reach('diskless.sweep-begun')
-    const prefix = objectPrefix(image().clusterId, brokerId)
-    const current = this.#options.writer()?.id
-    const isDone = ({ writer, number }: Name): boolean => writer !== current || number < settledNumber
-    await this.#deleteOf({ brokerId, prefix }, isDone)
-    for (const one of removed) {
-      // A broker may have come after the image in which it was missing.
-      if (!image().brokers.has(one.brokerId)) await this.#deleteOf(one, () => true)
-    }
+  #reportIfBlocked(round: Round): void {
+    const { clock, logger, image, roundMsMax } = this.#options
+    const { waiting, beganMs, reportedMs } = round
+    const nowMs = clock.monotonicMs()
+    if (waiting.size === 0 || nowMs - (reportedMs ?? beganMs) < roundMsMax()) return
+    round.reportedMs = nowMs
+    const { topicsById } = image()
+    const partitions = [...waiting.values()]
+      .slice(0, NAMED_PARTITIONS_MAX)
+      .map(({ topicId, index }) => `${topicsById.get(topicId)?.name ?? topicId}-${index}`)
+    logger.warn(
+      'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors (ottla topic describe)',
+      { partitions: partitions.join(', '), count: waiting.size, waitedMs: Math.round(nowMs - beganMs) },
+    )
   }
 
-  async #deleteOf({ brokerId, prefix }: RemovedWriter, isDone: (name: Name) => boolean): Promise<void> {
+  /** Resolves with the writers that are in quarantine. */
+  async #sweep(candidates: Candidates): Promise<readonly FoundWriter[]> {
     const { store, deleted, image, probes } = this.#options
-    const root = objectPrefix(image().clusterId, brokerId)
-    for (let after = prefix; ; ) {
-      const page = await store.list(prefix, { after })
-      if (page.length === 0) return
-      const done = page.map(({ key }) => ({ key, name: nameIn(key, root) })).filter(({ name }) => isDone(name))
-      if (done.length > 0) {
+    const { brokerId, own, others } = candidates
+    // A removed broker may have registered again.
+    if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
+    const { before, after } = await deleted.update(brokerId, (ledger) => this.#decide(ledger, candidates))
+    for (const writer of others) this.#logChange(writer, { brokerId, before, after })
+    for (const { id, belowNumber } of own === null ? others : [own, ...others]) {
+      const number = Math.min(belowNumber, after.deleted.get(id) ?? 0)
+      for await (const keys of this.#listing.keysBelow({ brokerId, writer: id, number })) {
         probes?.reach('diskless.sweep-listed')
-        // In the order of their numbers, so the last one counts.
-        await deleted.add(brokerId, new Map(done.map(({ name: { writer, number } }) => [writer, number + 1])))
-        await store.delete(done.map(({ key }) => key))
+        await store.delete(keys)
       }
-      after = page.at(-1)!.key
+    }
+    return others.filter(({ id }) => after.quarantined.has(id))
+  }
+
+  #decide(ledger: Ledger, { own, others }: Candidates): Ledger {
+    const nowMs = this.#options.clock.wallMs()
+    const deleted = new Map(own === null ? [] : [[own.id, own.belowNumber]])
+    const quarantined = new Map<Uuid, Quarantine>()
+    for (const { id, belowNumber } of others) {
+      // An interrupted deletion or a delayed upload has left these.
+      if (belowNumber <= (ledger.deleted.get(id) ?? 0)) continue
+      const known = ledger.quarantined.get(id)
+      // A writer with new objects is alive, so its quarantine starts again.
+      const entry = known !== undefined && known.belowNumber >= belowNumber ? known : { belowNumber, sinceMs: nowMs }
+      if (nowMs - entry.sinceMs >= this.#quarantineMs) deleted.set(id, belowNumber)
+      else if (quarantined.size < QUARANTINED_MAX) quarantined.set(id, entry)
+    }
+    return { deleted, quarantined }
+  }
+
+  get #quarantineMs(): number {
+    return this.#options.probes?.knob('diskless.quarantine-ms') ?? QUARANTINE_MS
+  }
+
+  #logChange(
+    { id, objects, bytes }: FoundWriter,
+    { brokerId, before, after }: { readonly brokerId: number; readonly before: Ledger; readonly after: Ledger },
+  ): void {
+    const { logger, image, probes } = this.#options
+    const fields = { prefix: writerPrefix(image().clusterId, { brokerId, writer: id }), objects, bytes }
+    const entry = after.quarantined.get(id)
+    if (entry !== undefined && entry.sinceMs !== before.quarantined.get(id)?.sinceMs) {
+      probes?.reach('diskless.objects-quarantined')
+      logger.warn(
+        'Quarantined diskless objects of another process that no partition refers to; they will be deleted in three days. After a restart there is nothing to do. If a backup was restored, they may hold newer records: restore a newer backup, or copy them. If a copy of this cluster uses the same object.store, stop it',
+        fields,
+      )
+    } else if (after.deleted.get(id) !== before.deleted.get(id)) {
+      logger.info('Deleting diskless objects whose quarantine has ended', fields)
     }
   }
-}
-
-interface Name {
-  readonly writer: Uuid
-  readonly number: number
-}
-
-function nameIn(key: string, root: string): Name {
-  const [writer, number] = key.slice(root.length).split('/')
-  return { writer: writer!, number: Number(number) }
 }

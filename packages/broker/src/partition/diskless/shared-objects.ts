@@ -4,10 +4,8 @@
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { type Random, randomUuid } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../../config.ts'
 import { ChunkCache } from '../../log/diskless/chunk-cache.ts'
@@ -16,14 +14,12 @@ import { ObjectWriter } from '../../log/diskless/object-writer.ts'
 import { objectPrefix } from '../../log/diskless/reference.ts'
 import { CHUNK_BYTES } from '../../log/remote/object-chunks.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
-import { ObjectSweep, type ObjectSweepOptions } from './object-sweep.ts'
+import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
 
-export interface SharedObjectsOptions extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted'> {
+export interface SharedObjectsOptions extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax'> {
   readonly store: TimedStore
-  readonly clock: Clock
   readonly timers: Timers
   readonly random: Random
-  readonly logger: Logger
   readonly disk: Disk
   /** A log directory, for the cache. */
   readonly directory: string
@@ -54,12 +50,15 @@ export class SharedObjects implements AsyncDisposable {
     this.#options = options
     this.#cache = new ChunkCache({ ...options, bytesMax: () => options.config().int('diskless.cache.bytes') })
     this.deleted = new DeletedObjects({ ...options, clusterId: () => options.image().clusterId })
-    this.#sweep = new ObjectSweep({ ...options, deleted: this.deleted, writer: () => this.#writer })
+    // A round waits for the next merge, and then for retention to delete the references. Twice that is overdue.
+    const roundMsMax = (): number =>
+      2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
+    this.#sweep = new ObjectSweep({ ...options, deleted: this.deleted, writer: () => this.#writer, roundMsMax })
   }
 
-  /** For the metrics; null without diskless topics. */
-  get figures(): Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null {
-    return this.#writer
+  /** For the metrics. `writer` is null without diskless partitions. */
+  get figures(): { readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null; readonly sweep: SweepStats } {
+    return { writer: this.#writer, sweep: this.#sweep.stats }
   }
 
   /** Made when it is first needed: most brokers have no diskless topic. */

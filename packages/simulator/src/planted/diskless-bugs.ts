@@ -1,0 +1,42 @@
+/** Planted bugs of diskless topics. See bugs.ts. */
+import type { Edit, PlantedBug } from './bugs.ts'
+
+const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
+
+const NO_QUARANTINE: Edit = { file: SWEEP, from: 'nowMs - entry.sinceMs >= this.#quarantineMs', to: 'true' }
+
+export const DISKLESS_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'sweep-deletes-first-objects',
+    focus: 'tiered',
+    what: 'A sweep that began before its broker had a writer lists the objects after it has asked the leaders, and deletes them all',
+    edits: [
+      {
+        file: SWEEP,
+        from: "probes?.reach('diskless.sweep-begun')",
+        to: `const { store, image, brokerId, writer } = this.#options
+    const listed = writer() === null ? await store.list('diskless/' + image().clusterId + '/' + brokerId + '/') : []
+    if (listed.length > 0) await store.delete(listed.map(({ key }) => key))`,
+      },
+    ],
+  },
+  {
+    name: 'old-process-sweeps-successor',
+    focus: 'tiered',
+    what: 'A replaced process sweeps without a session, and takes its successor for an earlier writer',
+    edits: [
+      NO_QUARANTINE,
+      {
+        file: SWEEP,
+        from: 'const { session, probes } = this.#options',
+        to: 'const { probes } = this.#options, session = { isLive: () => true, confirm: async () => true }',
+      },
+    ],
+  },
+  {
+    name: 'unknown-objects-deleted-at-once',
+    focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
+    what: 'Shared objects that a restored backup or a copy of the cluster does not know are deleted without a quarantine',
+    edits: [NO_QUARANTINE],
+  },
+]
