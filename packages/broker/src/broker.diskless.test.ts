@@ -168,6 +168,23 @@ test('a reader gets on although its records are in more objects than it can wait
   assert.deepEqual(read, values)
 })
 
+test('a partition whose records are in many objects is merged after a restart, although reads are slow', async () => {
+  const opened = await open()
+  const values = Array.from({ length: 100 }, (_, at) => `${at}`)
+  for (const value of values) await produce(opened, [value])
+  await using world = await opened.world.restart()
+  const get = world.objects.get.bind(world.objects)
+  world.objects.get = async (...asked) => {
+    if (asked[0].startsWith('diskless/')) await world.time.sleep(6000)
+    return await get(...asked)
+  }
+  await world.time.run(700_000)
+  assert.equal((await world.objects.list('')).filter(({ key }) => key.endsWith('.segment')).length, 1)
+  await deleteShared(world)
+  await world.time.run(10_000)
+  assert.deepEqual(await readAll({ world, client: await world.connect({ isPatient: true }) }), values)
+})
+
 test('a broker stops soon while the object store does not answer, and does not complain of it', async () => {
   const opened = await open()
   await produce(opened, ['a'])

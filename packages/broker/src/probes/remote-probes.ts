@@ -29,6 +29,7 @@ export const REMOTE_PROBES = {
     'diskless.merge-cache-miss',
   ],
   knobs: {
+    'diskless.merge-reads-max': [4, 16],
     'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
     'remote.orphan-scan-interval-ms': [2000, 6000],

@@ -39,4 +39,13 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     what: 'Shared objects that a restored backup or a copy of the cluster does not know are deleted without a quarantine',
     edits: [NO_QUARANTINE],
   },
+  {
+    name: 'merge-never-ends',
+    focus: 'tiered',
+    what: 'A merge reads all its objects one by one within the timeout of its upload, so that every retry times out',
+    edits: [
+      { file: 'broker/src/log/diskless/merge-prefetch.ts', from: 'if (isCached(run)) continue', to: 'continue' },
+      { file: 'broker/src/log/diskless/parallel-reads.ts', from: 'IN_FLIGHT_MAX = 16', to: 'IN_FLIGHT_MAX = 1' },
+    ],
+  },
 ]

@@ -27,12 +27,6 @@ export const TIERED_KNOWN_FAULTS: readonly KnownFault[] = [
     anomaly: /^(skip|lost|stuck: a consumer)/,
   },
   {
-    name: 'merge-never-ends',
-    summary: 'A merge reads its objects one by one within the timeout of its PUT, so that every retry times out',
-    features: ['slow-get-with-diskless'],
-    anomaly: /^not merged/,
-  },
-  {
     name: 'uploads-without-end',
     summary: 'While the manifest cannot be written, each retry uploads the segment under a new key',
     features: ['store-quirk'],

@@ -5,7 +5,7 @@ import { ObjectFaults } from '../faults/object-faults.ts'
 import type { Trial } from '../search/trial.ts'
 import { Disasters } from './disasters.ts'
 import type { Operation, Operator } from './operator.ts'
-import { isAllowed, type TieredPlan } from './tiered-plan.ts'
+import type { TieredPlan } from './tiered-plan.ts'
 
 /** Those that change leaders, interrupt background work or delay metadata. The cluster scenarios have the others. */
 const BROKER_FAULTS = [
@@ -53,8 +53,7 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
     ...offer('objects', [...objects.all, ...objects.degradations]),
     ...offer('operations', triggered),
   ]
-  const isOn = ([name]: Fault): boolean => isAllowed(trial, { name, hasDiskless: plan.hasDiskless })
-  const disasters = disastersOf(host, options).filter(isOn)
+  const disasters = disastersOf(host, options)
   // Each occurs at least once, early enough to have consequences. Most need records in the bucket first.
   for (const [name, begin] of disasters) {
     const random = trial.random(`first ${name}`)
@@ -62,7 +61,7 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
     const share = name === 'replaced-process' ? 0.2 * random.float() : 0.2 + 0.5 * random.float()
     host.after(share * trial.faultsMs, () => begin(id))
   }
-  return [...offered.filter(isOn), ...disasters]
+  return [...offered, ...disasters]
 }
 
 function disastersOf(host: FaultHost, options: TieredFaultsOptions): readonly Fault[] {

@@ -31,7 +31,6 @@ export interface TieredPlan {
   /** Unclean elections are allowed and any disk may be lost, so acknowledged records may be lost too. */
   readonly isUnclean: boolean
   readonly topics: readonly TopicPlan[]
-  readonly hasDiskless: boolean
   /** The latency of the object store during the whole run. */
   readonly latencyMs: Readonly<Record<ObjectOperation, number>>
   /** Only while there are faults, as the uploads would not catch up. */
@@ -60,9 +59,8 @@ export function planOf(trial: Trial): TieredPlan {
   const has = drawEmphasis(trial)
   const isUnclean = has('unclean-elections', 5)
   const topics = (has('second-topic') ? ['a', 'b'] : ['a']).map((name) => topicPlanOf(trial, { name, isUnclean, has }))
-  const hasDiskless = topics.some(({ isDiskless }) => isDiskless)
   const latencyMs = trial.pick('object-latency', [0, 5, 20])
-  const isSlow = (name: string): boolean => has(`always-${name}`, 3) && isAllowed(trial, { name, hasDiskless })
+  const isSlow = (name: string): boolean => has(`always-${name}`, 3)
   const [get, list] = [isSlow('slow-get') ? SLOW_GET_MS : latencyMs, isSlow('slow-list') ? SLOW_LIST_MS : latencyMs]
   const quirks = ['rejects matching If-Match', 'denies conditional writes'] as const
   return {
@@ -71,20 +69,11 @@ export function planOf(trial: Trial): TieredPlan {
     settings: { ...SETTINGS, ...settingsOf(trial) },
     isUnclean,
     topics,
-    hasDiskless,
     latencyMs: { get, put: 4 * latencyMs, list, delete: latencyMs },
     segmentUploadMs: has('slow-uploads', 5) ? SEGMENT_UPLOAD_MS : 0,
     listPageLength: list < SLOW_LIST_MS && has('short-list-pages') ? 7 : 1000,
     quirk: has('store-quirk', 5) ? quirks[trial.random('quirk').below(quirks.length)]! : null,
   }
-}
-
-/**
- * Whether the run may have the fault. Its combination with diskless topics is a feature of its own, so that a known fault of diskless
- * topics does not switch it off for tiered ones.
- */
-export function isAllowed(trial: Trial, { name, hasDiskless }: { name: string; hasDiskless: boolean }): boolean {
-  return !hasDiskless || trial.has(`${name}-with-diskless`, 1)
 }
 
 function settingsOf(trial: Trial): Configs {

@@ -2,7 +2,6 @@
 import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
 import type { StateName } from '@ottla/broker/probes/probes.ts'
 import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
-import { createTopics } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
@@ -41,10 +40,6 @@ export async function runTieredTrial(trial: Trial): Promise<readonly string[]> {
   objects.quirk = quirk
   if (quirk !== null) trial.log(`the object store ${quirk}`)
   const client = await cluster.client({ isSteady: true })
-  if (plan.hasDiskless && !trial.has('brokers-without-diskless-partitions', 1)) {
-    const configs = { ...plan.topics[0]!.configs, 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
-    await cluster.time.until(createTopics(client, [{ name: 'idle', assignments: [cluster.ids], configs }]))
-  }
   return await new TieredTrial({ cluster, trial, client, plan }).run()
 }
 

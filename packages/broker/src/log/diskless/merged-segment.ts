@@ -13,22 +13,21 @@ import {
 import { CorruptLogError } from '../log-errors.ts'
 import type { Segment } from '../segment/segment.ts'
 import { SegmentIndexes } from '../segment/segment-indexes.ts'
+import { type PrefetchOptions, prefetch } from './merge-prefetch.ts'
 import { readableBytes } from './reference.ts'
-import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
+import { ReferencedBatches } from './referenced-batches.ts'
 
 /** Each reference takes some hundred bytes of memory while it is merged. */
 const BATCHES_MAX = 50_000
 const INDEX_INTERVAL_BYTES = 4096
 
-export interface MergeOptions {
+export interface MergeOptions extends PrefetchOptions {
   /** From the batch that holds this offset on. */
   readonly startOffset: number
   /** Of the merged segment. It has at least one batch. */
   readonly bytesMax: number
-  readonly read: ReadObject
   /** What to copy in place of these batches, with the same offsets. */
   readonly replace?: ((batches: readonly Buffer[]) => Promise<readonly Buffer[]>) | null
-  readonly clusterId: string
 }
 
 export interface MergedSegment {
@@ -40,11 +39,9 @@ export interface MergedSegment {
   readonly indexes: SegmentIndexes
 }
 
-/** The segment is pinned, and has a batch that ends behind `startOffset`. Rejects with DiskError and CorruptLogError. */
-export async function mergeSegment(
-  segment: Segment,
-  { startOffset, bytesMax, read, clusterId, replace }: MergeOptions,
-): Promise<MergedSegment> {
+/** The segment is pinned, and has a batch that ends behind `startOffset`. Rejects with DiskError, CorruptLogError and ObjectSourceError. */
+export async function mergeSegment(segment: Segment, options: MergeOptions): Promise<MergedSegment> {
+  const { startOffset, bytesMax, read, clusterId, replace } = options
   const found: Buffer[] = []
   let bytes = 0
   const range = { from: segment.offsetIndex.lookup(startOffset), to: segment.writtenBytes, depth: 'whole' } as const
@@ -56,13 +53,13 @@ export async function mergeSegment(
     found.push(Buffer.from(buffer.subarray(at, nextBatchAt(buffer, at))))
     return true
   })
-  const [first, last] = [found[0], found.at(-1)]
-  if (first === undefined || last === undefined) {
+  const [first] = found
+  if (first === undefined) {
     throw new CorruptLogError(`Cannot merge "${segment.file.path}": it is damaged at position ${position}`)
   }
   const baseOffset = batchBaseOffset(first, 0)
   const indexes = SegmentIndexes.empty(baseOffset)
-  const batches = (await replace?.(found)) ?? found
+  const { batches, loaded } = await prefetch((await replace?.(found)) ?? found, options)
   let start = 0
   for (const batch of batches) {
     const size = readableBytes(batch, 0)
@@ -71,6 +68,7 @@ export async function mergeSegment(
     start += size
   }
   indexes.seal()
-  const log = new ReferencedBatches(batches, { objects: { read }, clusterId, isChecked: true })
-  return { baseOffset, endOffset: batchLastOffset(last, 0) + 1, maxTimestamp: indexes.maxTimestamp, log, indexes }
+  const log = new ReferencedBatches(batches, { objects: { read }, clusterId, isChecked: true, loaded })
+  const endOffset = batchLastOffset(batches.at(-1)!, 0) + 1
+  return { baseOffset, endOffset, maxTimestamp: indexes.maxTimestamp, log, indexes }
 }

@@ -106,6 +106,12 @@ export function placeOf(reference: Buffer, at: number): BatchPlace {
   return place
 }
 
+/** Whether `next` begins where `place` ends, so that one request reads both. */
+export function followsInObject(place: BatchPlace, next: BatchPlace): boolean {
+  const isSameObject = place.object.number === next.object.number && place.object.writer === next.object.writer
+  return isSameObject && next.position === place.position + place.size
+}
+
 /** Where the records of the batch are, for people; null if the batch is no valid reference. */
 export function describeReference(buffer: Buffer, at: number): string | null {
   if (!isReference(buffer, at) || batchSize(buffer, at) !== REFERENCE_BYTES) return null

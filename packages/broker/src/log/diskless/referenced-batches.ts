@@ -9,7 +9,8 @@ import type { ObjectSource } from '@ottla/base/objects/object-store.ts'
 import { batchBaseOffset, batchSize, checkCrc } from '@ottla/protocol/records/batch.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import type { ObjectChunks } from '../remote/object-chunks.ts'
-import { isReference, objectKey, placeOf, readableBytes, restorePart, type SharedObject } from './reference.ts'
+import { readInParallel } from './parallel-reads.ts'
+import { followsInObject, isReference, objectKey, placeOf, readableBytes, restorePart } from './reference.ts'
 
 /** Reads a part of an object. Rejects with ObjectStoreError. */
 export type ReadObject = ObjectChunks['read']
@@ -19,6 +20,16 @@ export interface ReferencedBatchesOptions {
   readonly clusterId: string
   /** Whether each batch is checked as a whole, also where only a part of it is read. Consumers check their batches themselves. */
   readonly isChecked?: boolean
+  /** Batches that need not be read, by their references. */
+  readonly loaded?: ReadonlyMap<Buffer, Buffer>
+}
+
+/** The batches from the index `from` up to `to`, which one read returns. `into` gets their bytes from `position` on. */
+interface Run {
+  readonly from: number
+  readonly to: number
+  readonly into: Buffer
+  readonly position: number
 }
 
 export class ReferencedBatches implements ObjectSource {
@@ -29,13 +40,15 @@ export class ReferencedBatches implements ObjectSource {
   readonly #objects: { readonly read: ReadObject }
   readonly #clusterId: string
   readonly #isChecked: boolean
+  readonly #loaded: ReadonlyMap<Buffer, Buffer> | undefined
 
   /** `batches`: from the log, each by itself. They must not change while this is read. */
-  constructor(batches: readonly Buffer[], { objects, clusterId, isChecked = false }: ReferencedBatchesOptions) {
+  constructor(batches: readonly Buffer[], { objects, clusterId, isChecked = false, loaded }: ReferencedBatchesOptions) {
     this.#batches = batches
     this.#objects = objects
     this.#clusterId = clusterId
     this.#isChecked = isChecked
+    this.#loaded = loaded
     this.#ends = new Float64Array(batches.length)
     let end = 0
     for (const [at, batch] of batches.entries()) {
@@ -58,9 +71,15 @@ export class ReferencedBatches implements ObjectSource {
    * Fills `into`, which has room for all batches, with the first ones: as many as arrive until `isLate`, but at least one. They may be in
    * hundreds of objects. Returns their bytes. Rejects as `read`.
    */
-  readFirst(into: Buffer, isLate: () => boolean): Promise<number> {
+  async readFirst(into: Buffer, isLate: () => boolean): Promise<number> {
     assert(into.length === this.size, 'All batches have room')
-    return this.#read(into, 0, isLate)
+    let done = 0
+    for (const run of this.#runsFor(into, 0)) {
+      if (done > 0 && isLate()) break
+      await this.#readRun(run)
+      done += run.into.length
+    }
+    return done
   }
 
   async #check(part: Buffer, position: number): Promise<void> {
@@ -82,41 +101,52 @@ export class ReferencedBatches implements ObjectSource {
     return index === 0 ? 0 : this.#ends[index - 1]!
   }
 
-  async #read(buffer: Buffer, position: number, isLate = (): boolean => false): Promise<number> {
+  async #read(buffer: Buffer, position: number): Promise<number> {
+    const runs = [...this.#runsFor(buffer, position)]
+    const failure = await readInParallel(runs, (run) => this.#readRun(run))
+    if (failure !== null) throw failure.error
+    return runs.reduce((sum, { into }) => sum + into.length, 0)
+  }
+
+  *#runsFor(buffer: Buffer, position: number): Generator<Run> {
     let done = 0
-    const isDone = (index: number): boolean => index === this.#batches.length || done === buffer.length
-    for (let index = this.#firstEndingBehind(position); !isDone(index) && !(done > 0 && isLate()); ) {
-      const next = this.#nextElsewhere(index, position + buffer.length)
-      const end = Math.min(buffer.length, this.#ends[next - 1]! - position)
-      await this.#readRun({ from: index, to: next }, buffer.subarray(done, end), position + done)
+    for (let from = this.#firstEndingBehind(position); from < this.#batches.length && done < buffer.length; ) {
+      const to = this.#nextElsewhere(from, position + buffer.length)
+      const end = Math.min(buffer.length, this.#ends[to - 1]! - position)
+      yield { from, to, into: buffer.subarray(done, end), position: position + done }
       done = end
-      index = next
+      from = to
     }
-    return done
+  }
+
+  /** The batch itself, if no object has to be read for it. */
+  #inMemory(index: number): Buffer | undefined {
+    const batch = this.#batches[index]!
+    return isReference(batch, 0) ? this.#loaded?.get(batch) : batch
   }
 
   /** The first batch behind this one that does not follow it directly in the same object, or begins at `end`. */
   #nextElsewhere(index: number, end: number): number {
     let next = index + 1
-    if (!isReference(this.#batches[index]!, 0)) return next
+    if (this.#inMemory(index) !== undefined) return next
     let last = placeOf(this.#batches[index]!, 0)
-    while (next < this.#batches.length && this.#ends[next - 1]! < end && isReference(this.#batches[next]!, 0)) {
+    while (next < this.#batches.length && this.#ends[next - 1]! < end && this.#inMemory(next) === undefined) {
       const place = placeOf(this.#batches[next]!, 0)
-      if (!isSameObject(place.object, last.object) || place.position !== last.position + last.size) break
+      if (!followsInObject(last, place)) break
       last = place
       next++
     }
     return next
   }
 
-  async #readRun({ from, to }: { readonly from: number; readonly to: number }, into: Buffer, position: number) {
-    const first = this.#batches[from]!
+  async #readRun({ from, to, into, position }: Run): Promise<void> {
     const start = this.#startOf(from)
-    if (!isReference(first, 0)) {
-      first.copy(into, 0, position - start)
+    const batch = this.#inMemory(from)
+    if (batch !== undefined) {
+      batch.copy(into, 0, position - start)
       return
     }
-    const place = placeOf(first, 0)
+    const place = placeOf(this.#batches[from]!, 0)
     const object = { key: objectKey(this.#clusterId, place.object), bytes: place.object.bytes }
     await this.#objects.read(object, into, place.position + position - start)
     for (let index = from; index < to; index++) {
@@ -129,8 +159,4 @@ export class ReferencedBatches implements ObjectSource {
   #firstEndingBehind(position: number): number {
     return firstIndex((index) => this.#ends[index]! > position, { to: this.#ends.length })
   }
-}
-
-function isSameObject(one: SharedObject, other: SharedObject): boolean {
-  return one.number === other.number && one.writer === other.writer
 }

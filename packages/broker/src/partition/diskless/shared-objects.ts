@@ -6,12 +6,13 @@ import { deferred } from '@ottla/base/deferred.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { type Random, randomUuid } from '@ottla/base/random.ts'
+import { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../../config.ts'
 import { ChunkCache } from '../../log/diskless/chunk-cache.ts'
 import { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
 import { ObjectWriter } from '../../log/diskless/object-writer.ts'
-import { objectPrefix } from '../../log/diskless/reference.ts'
+import { type BatchPlace, objectKey, objectPrefix } from '../../log/diskless/reference.ts'
 import { CHUNK_BYTES } from '../../log/remote/object-chunks.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
@@ -32,6 +33,8 @@ export interface SharedObjectsOptions extends Omit<ObjectSweepOptions, 'store' |
 
 /** On their way at the same time. While the store is slow, objects become larger. */
 const UPLOADS_MAX = 4
+/** Of all merges together. Half of the connections to the store stay free for producers and consumers. */
+const MERGE_READS_MAX = 32
 /** How long the stop of a broker waits for the last records. */
 const STOP_GRACE_MS = 3_000
 /** How often it is looked whether diskless partitions have been copied, in each interval in which they are. */
@@ -41,6 +44,7 @@ export class SharedObjects implements AsyncDisposable {
   readonly #options: SharedObjectsOptions
   readonly #cache: ChunkCache
   readonly #sweep: ObjectSweep
+  readonly #mergeReads = new Semaphore({ permitsMax: MERGE_READS_MAX })
   readonly deleted: DeletedObjects
   #writer: ObjectWriter | null = null
   #isSweeping = false
@@ -102,9 +106,20 @@ export class SharedObjects implements AsyncDisposable {
   async read(key: string, into: Uint8Array, position: number): Promise<void> {
     const { store, probes } = this.#options
     if (!probes?.buggify('diskless.merge-cache-miss') && (await this.#readKept(key, into, position))) return
-    const { content } = await store.get(key, { position, bytesMax: into.length })
+    await this.#mergeReads.acquire()
+    const range = { position, bytesMax: into.length }
+    const { content } = await store.get(key, range).finally(() => this.#mergeReads.release())
     if (content.length !== into.length) throw new ObjectStoreError(`Object "${key}" is too short`, 'absent')
     into.set(content)
+  }
+
+  /** Whether `read` would find this part of an object on the disk now. */
+  isCached({ object, position, size }: BatchPlace): boolean {
+    const key = objectKey(this.#options.image().clusterId, object)
+    for (let number = Math.floor(position / CHUNK_BYTES); number * CHUNK_BYTES < position + size; number++) {
+      if (!this.#cache.has(chunkId(key, number))) return false
+    }
+    return true
   }
 
   /** Later reads ask the object store, as what this broker keeps is damaged. */

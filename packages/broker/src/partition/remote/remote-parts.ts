@@ -5,6 +5,7 @@ import type { Random } from '@ottla/base/random.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
+import type { PrefetchOptions } from '../../log/diskless/merge-prefetch.ts'
 import type { ReadObject } from '../../log/diskless/referenced-batches.ts'
 import { LATE_LEASE, type ReadLease } from '../../log/read-lease.ts'
 import type { ObjectChunks } from '../../log/remote/object-chunks.ts'
@@ -31,6 +32,7 @@ export interface RemoteParts extends WithProbes {
   readonly opened: OpenedSegments
   /** Reads the records of diskless partitions once, to copy them. */
   readonly readShared: ReadObject
+  readonly isSharedCached: PrefetchOptions['isCached']
   /** What was read there is damaged: the next call reads it from the object store. */
   readonly distrustShared: () => void
   /** The shared objects that are gone for good. */

@@ -90,6 +90,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       chunks,
       opened: new OpenedSegments(chunks),
       readShared: (object, into, position) => this.#shared.read(object.key, into, position),
+      isSharedCached: (place) => this.#shared.isCached(place),
       distrustShared: () => this.#shared.distrustKept(),
       deletedShared: this.#shared.deleted,
       clusterId: () => options.image().clusterId,

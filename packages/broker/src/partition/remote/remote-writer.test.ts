@@ -49,6 +49,7 @@ async function leader(
     opened: new OpenedSegments(chunks),
     mergeIntervalMs: () => 600_000,
     readShared: async () => assert.fail('no topic is diskless'),
+    isSharedCached: () => assert.fail('no topic is diskless'),
     distrustShared: () => assert.fail('no topic is diskless'),
     deletedShared: { emptied: async () => assert.fail('no topic is diskless') },
     copyQuota: new ReplicationQuota(),

@@ -173,6 +173,8 @@ export class RemoteWriter {
       startOffset: this.#copiedEndOffset,
       bytesMax: partition.log.settings.segmentBytes,
       read: parts.readShared,
+      isCached: parts.isSharedCached,
+      probes: parts.probes,
       clusterId: parts.clusterId(),
       replace: this.#lacksRecords ? (batches) => this.#withoutLost(batches) : null,
     })
