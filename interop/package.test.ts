@@ -302,9 +302,9 @@ test('a broker with a bucket has the client of AWS', async () => {
   const args = settings.flatMap((setting) => ['--set', setting])
   const ottla = user.of('node_modules/.bin/ottla')
   await using broker = await BrokerProcess.start({ dataDir: user.of('tiered'), ottla, args })
-  // It looks for objects of topics that are gone.
+  // It probes the bucket.
   await server.asked
-  assert.match(server.requests[0]!.line, /list-type=2.*prefix=kafka/)
+  assert.match(server.requests[0]!.line, /^PUT .*\/kafka\/~probe-/)
   assert.match(server.requests[0]!.headers.authorization!, /Credential=key\//)
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })

@@ -265,6 +265,18 @@ test('the limit of copying counts the records, not the references to them', asyn
   assert.ok(timesMs.at(-1)! - timesMs[0]! > 10_000, `they were copied within ${timesMs.at(-1)! - timesMs[0]!} ms`)
 })
 
+test('a broker names the cause at its start if the object store fails the probe', async () => {
+  const opened = await open()
+  const error = new ObjectStoreError('its store ignores If-Match', 'denied')
+  opened.world.objects.probe = () => Promise.reject(error)
+  await using world = await opened.world.restart()
+  const errors = world.logger.lines.filter(({ level }) => level === 'error')
+  assert.deepEqual(
+    errors.map(({ fields }) => fields['error']),
+    [error],
+  )
+})
+
 test('a broker without an object store says why it takes no records of a diskless topic', async () => {
   const opened = await open()
   await produce(opened, ['a'])

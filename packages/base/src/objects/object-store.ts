@@ -10,6 +10,8 @@
 import { assert } from '../assert.ts'
 
 export interface ObjectStore extends AsyncDisposable {
+  /** Tests the store with real requests, if its kind needs that. Rejects with `denied` and the reason if a policy or a quirk is in the way. */
+  probe?(): Promise<void>
   /**
    * Stores an object, and replaces the one that has this key. Rejects with `precondition-failed` if a condition does not hold. Resolves
    * with the version of the new object. Rejects with ObjectSourceError if the source fails.

@@ -29,13 +29,13 @@ export interface S3Place {
 const ATTEMPTS_MAX = 5
 const CONNECT_MS_MAX = 5_000
 const CONNECTIONS_MAX = 64
-/** Other stores take any. */
+/** For another store if nothing names a region. Most accept any. */
 const OTHER_REGION = 'us-east-1'
 
 export function makeClient(library: S3Library, place: S3Place): S3Client {
   const { region, endpoint, pathStyle, authorities, silenceMsMax } = place
   const connections = { keepAlive: true, maxSockets: CONNECTIONS_MAX }
-  const chosen = region ?? (endpoint === null ? null : OTHER_REGION)
+  const chosen = region ?? (endpoint === null ? null : process.env['AWS_REGION'] || OTHER_REGION)
   const client = new library.S3Client({
     ...(chosen === null ? {} : { region: chosen }),
     ...(endpoint === null ? {} : { endpoint }),

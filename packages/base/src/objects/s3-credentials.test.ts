@@ -108,6 +108,19 @@ test('region and endpoint may come from the environment, too', async () => {
   })
 })
 
+test('with an endpoint, the region is that of the option, of AWS_REGION, or us-east-1', async () => {
+  const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' }
+  for (const [region, variables, expected] of [
+    ['garage', { AWS_REGION: 'eu-west-1' }, 'garage'],
+    [null, { AWS_REGION: 'eu-west-1' }, 'eu-west-1'],
+    [null, {}, 'us-east-1'],
+  ] as const) {
+    await using server = await S3Server.start()
+    useVariables({ ...keys, ...variables })
+    assert.equal((await signedWith(server, { region }))[2], expected)
+  }
+})
+
 test('without credentials, the error says so', async () => {
   useVariables({})
   await assert.rejects(keyUsed(), { name: 'ObjectStoreError', message: /Could not load credentials/ })

@@ -78,6 +78,10 @@ export class S3Server implements AsyncDisposable {
   delayMs: (method: string) => number = () => 0
   /** As some stores do. */
   ignoresConditions = false
+  /** The form of a matching If-Match that writes accept. Ceph accepts only the unquoted one. */
+  matches: 'quoted' | 'unquoted' | 'none' = 'quoted'
+  /** As a bucket policy can. */
+  requiresEncryption = false
   readonly #faults: Fault[] = []
   readonly #server: Server
   readonly #scheme: string
@@ -234,6 +238,7 @@ export class S3Server implements AsyncDisposable {
   }
 
   #put({ key, headers, body }: Request): Answer {
+    if (this.requiresEncryption && !('x-amz-server-side-encryption' in headers)) throw new Refusal(403, 'AccessDenied')
     this.#checkConditions(key, headers)
     const stored = newObject(body, storedHeaders(headers))
     this.objects.set(key, stored)
@@ -246,7 +251,8 @@ export class S3Server implements AsyncDisposable {
     const wanted = headers['if-match']
     if (headers['if-none-match'] === '*' && current !== undefined) throw new Refusal(412, 'PreconditionFailed')
     if (wanted !== undefined && current === undefined) throw new Refusal(404, 'NoSuchKey')
-    if (wanted !== undefined && wanted !== current!.tag) throw new Refusal(412, 'PreconditionFailed')
+    const accepted = { quoted: current?.tag, unquoted: current?.tag.slice(1, -1), none: null }[this.matches]
+    if (wanted !== undefined && wanted !== accepted) throw new Refusal(412, 'PreconditionFailed')
   }
 
   #beginUpload({ key, headers }: Request): Answer {

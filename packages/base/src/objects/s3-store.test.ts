@@ -15,11 +15,18 @@ interface World {
   readonly store: S3ObjectStore
 }
 
-async function world(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
+async function unprobedWorld(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
   const server = await S3Server.start()
   t.after(() => server[Symbol.asyncDispose]())
   const store = await S3ObjectStore.open(placeOf(server, options))
   t.after(() => store[Symbol.asyncDispose]())
+  return { server, store }
+}
+
+async function world(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
+  const { server, store } = await unprobedWorld(t, options)
+  await store.probe()
+  server.requests.length = 0
   return { server, store }
 }
 
@@ -92,16 +99,35 @@ describe('S3ObjectStore', () => {
     assert.equal((await store.get('a', WHOLE)).size, 5)
   })
 
-  test('a store that ignores conditions takes no writes that have one', async (t) => {
-    const { server, store } = await world(t)
-    server.ignoresConditions = true
-    const denied = { failure: 'denied', message: /ignores If-Match/ }
-    await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), denied)
-    await assert.rejects(store.put('a', SMALL, { ifMatch: '"x"' }), denied)
-    assert.deepEqual(await store.list(''), [])
-    await store.put('a', SMALL)
-    server.ignoresConditions = false
-    await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), { failure: 'precondition-failed' })
+  for (const [what, quirk, message] of [
+    ['ignores conditions', { ignoresConditions: true }, /ignores If-Match/],
+    ['rejects every ETag', { matches: 'none' }, /rejects If-Match with the current ETag/],
+    ['requires encryption', { requiresEncryption: true }, /AccessDenied.*add the option "encryption"/],
+  ] as const) {
+    test(`a store that ${what} fails the probe, and gets no object until it is repaired`, async (t) => {
+      const { server, store } = await unprobedWorld(t)
+      Object.assign(server, quirk)
+      await assert.rejects(store.probe(), { failure: 'denied', message })
+      await assert.rejects(store.put('a', LARGE), { failure: 'denied', message })
+      assert.deepEqual([server.objects.size, server.uploads.size], [0, 0])
+      Object.assign(server, { ignoresConditions: false, matches: 'quoted', requiresEncryption: false })
+      await store.put('a', SMALL, { onlyIfAbsent: true })
+      assert.deepEqual([...server.objects.keys()], ['cluster-1/a'])
+    })
+  }
+
+  test('conditional writes work with unquoted ETags, and with a policy that requires encryption', async (t) => {
+    const { server, store } = await unprobedWorld(t, { encryption: { algorithm: 'AES256', key: null } })
+    Object.assign(server, { matches: 'unquoted', requiresEncryption: true })
+    const first = await store.put('a', SMALL, { onlyIfAbsent: true })
+    await store.put('a', LARGE, { ifMatch: first })
+    await assert.rejects(store.put('a', SMALL, { ifMatch: first }), { failure: 'precondition-failed' })
+    await store.put('a', SMALL, { ifMatch: (await store.get('a', WHOLE)).version })
+  })
+
+  test('a directory bucket fails the probe', async (t) => {
+    const { store } = await unprobedWorld(t, { bucket: 'logs--usw2-az1--x-s3' })
+    await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })
   })
 
   test('an answer that is cut off goes on where it ended, or begins again with a new version', async (t) => {
@@ -135,7 +161,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('a store that does not answer is unavailable', async (t) => {
-    const { server, store } = await world(t, { silenceMsMax: 30 })
+    const { server, store } = await unprobedWorld(t, { silenceMsMax: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
   })

@@ -7,6 +7,7 @@ import { systemTimers } from '../time/node-timers.ts'
 import {
   assertKey,
   assertRange,
+  bytesSource,
   LIST_LENGTH_MAX,
   type ListOptions,
   type ObjectEntry,
@@ -19,10 +20,10 @@ import {
   type PutOptions,
 } from './object-store.ts'
 import { makeClient, type S3Library, type S3Place } from './s3-client.ts'
-import { CHECK_KEY, ConditionCheck } from './s3-conditions.ts'
 import { S3Download } from './s3-download.ts'
 import { failureOf, reasonOf } from './s3-failure.ts'
-import { PART_BYTES, Upload } from './s3-upload.ts'
+import { type MatchFormat, PROBE_PREFIX, probeWrites } from './s3-probe.ts'
+import { PART_BYTES, Upload, type UploadOptions } from './s3-upload.ts'
 
 /** For the parts of large objects: six at once. */
 const UPLOAD_BYTES_MAX = 6 * PART_BYTES
@@ -35,49 +36,71 @@ export class S3ObjectStore implements ObjectStore {
   readonly #place: S3Place
   readonly #memory = new ByteBudget('uploads', UPLOAD_BYTES_MAX)
   readonly #ending = new AbortController()
-  readonly #conditions: ConditionCheck
+  readonly #probeKey = `${PROBE_PREFIX}probe-${randomUuid(systemRandom)}`
+  /** Null before the first probe, and after one that has failed. */
+  #probed: Promise<MatchFormat> | null = null
   readonly #calls = new Map<AbortController, Promise<unknown>>()
 
   private constructor(library: S3Library, place: S3Place) {
     this.#library = library
     this.#client = makeClient(library, place)
     this.#place = place
-    const { bucket, prefix } = place
-    this.#conditions = new ConditionCheck({
-      library,
-      client: this.#client,
-      bucket,
-      prefix,
-      signal: this.#ending.signal,
-    })
   }
 
   static async open(place: S3Place): Promise<S3ObjectStore> {
     return new S3ObjectStore(await import('@aws-sdk/client-s3'), place)
   }
 
+  async probe(): Promise<void> {
+    await this.#attempt('test uploads', undefined, () => this.#writesProbed())
+    await this.list(PROBE_PREFIX, { after: PROBE_PREFIX })
+  }
+
+  /** No object is uploaded to a bucket that has not passed the probe. The next upload retries a probe that has failed. */
+  #writesProbed(): Promise<MatchFormat> {
+    const { signal } = this.#ending
+    const source = bytesSource(Buffer.alloc(1))
+    const put = (condition: UploadOptions['condition']) => this.#upload(this.#probeKey, { source, condition, signal })
+    const run = async (): Promise<MatchFormat> => {
+      try {
+        return await probeWrites({ place: this.#place, put })
+      } finally {
+        // Uploads work without the permission to delete, and deletions report their own errors.
+        await this.#delete([this.#probeKey], signal).catch(() => undefined)
+      }
+    }
+    this.#probed ??= run().catch((error: unknown) => {
+      this.#probed = null
+      throw error
+    })
+    return this.#probed
+  }
+
   async put(key: string, source: ObjectSource, options: PutOptions = {}): Promise<string> {
     assertKey(key)
-    const { signal: callers, ...condition } = options
+    const { signal: callers, onlyIfAbsent = false, ifMatch } = options
     return await this.#attempt(`store object "${key}"`, callers, async (signal) => {
-      const { encryption } = this.#place
-      if (condition.onlyIfAbsent || condition.ifMatch !== undefined) await this.#conditions.passed()
-      const upload = new Upload({
-        library: this.#library,
-        client: this.#client,
-        source,
-        target: {
-          ...this.#named(key),
-          ...(encryption === null ? {} : { ServerSideEncryption: encryption.algorithm }),
-          ...(encryption?.key == null ? {} : { SSEKMSKeyId: encryption.key }),
-        },
-        condition,
-        id: randomUuid(systemRandom),
-        signal,
-        memory: this.#memory,
-      })
-      return await upload.run()
+      const format = await this.#writesProbed()
+      const condition = { onlyIfAbsent, ...(ifMatch !== undefined && { ifMatch: format(ifMatch) }) }
+      return await this.#upload(key, { source, condition, signal })
     })
+  }
+
+  #upload(key: string, options: Pick<UploadOptions, 'source' | 'condition' | 'signal'>): Promise<string> {
+    const { encryption } = this.#place
+    const upload = new Upload({
+      ...options,
+      library: this.#library,
+      client: this.#client,
+      target: {
+        ...this.#named(key),
+        ...(encryption === null ? {} : { ServerSideEncryption: encryption.algorithm }),
+        ...(encryption?.key == null ? {} : { SSEKMSKeyId: encryption.key }),
+      },
+      id: randomUuid(systemRandom),
+      memory: this.#memory,
+    })
+    return upload.run()
   }
 
   async get(key: string, range: ObjectRange): Promise<ObjectPart> {
@@ -91,20 +114,22 @@ export class S3ObjectStore implements ObjectStore {
 
   async delete(keys: readonly string[]): Promise<void> {
     for (const key of keys) assertKey(key)
-    await this.#attempt('delete objects', undefined, async (signal) => {
-      for (let index = 0; index < keys.length; index += LIST_LENGTH_MAX) {
-        const objects = keys.slice(index, index + LIST_LENGTH_MAX).map((key) => ({ Key: this.#place.prefix + key }))
-        const request = { Bucket: this.#place.bucket, Delete: { Objects: objects, Quiet: true } }
-        const answer = await this.#client.send(new this.#library.DeleteObjectsCommand(request), { abortSignal: signal })
-        const failed = answer.Errors?.find(({ Code }) => Code !== 'NoSuchKey')
-        if (failed === undefined) continue
-        const { Key, Code, Message } = failed
-        throw new ObjectStoreError(
-          `Cannot delete object "${Key}" in bucket "${this.#place.bucket}": ${Code}: ${Message}`,
-          Code === 'AccessDenied' ? 'denied' : 'unavailable',
-        )
-      }
-    })
+    await this.#attempt('delete objects', undefined, (signal) => this.#delete(keys, signal))
+  }
+
+  async #delete(keys: readonly string[], signal: AbortSignal): Promise<void> {
+    for (let index = 0; index < keys.length; index += LIST_LENGTH_MAX) {
+      const objects = keys.slice(index, index + LIST_LENGTH_MAX).map((key) => ({ Key: this.#place.prefix + key }))
+      const request = { Bucket: this.#place.bucket, Delete: { Objects: objects, Quiet: true } }
+      const answer = await this.#client.send(new this.#library.DeleteObjectsCommand(request), { abortSignal: signal })
+      const failed = answer.Errors?.find(({ Code }) => Code !== 'NoSuchKey')
+      if (failed === undefined) continue
+      const { Key, Code, Message } = failed
+      throw new ObjectStoreError(
+        `Cannot delete object "${Key}" in bucket "${this.#place.bucket}": ${Code}: ${Message}`,
+        Code === 'AccessDenied' ? 'denied' : 'unavailable',
+      )
+    }
   }
 
   async list(prefix: string, { after, signal: callers }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
@@ -120,7 +145,7 @@ export class S3ObjectStore implements ObjectStore {
           ...(continued === undefined ? {} : { ContinuationToken: continued }),
         }
         const page = await this.#client.send(new this.#library.ListObjectsV2Command(request), { abortSignal: signal })
-        const objects = (page.Contents ?? []).filter(({ Key }) => Key !== own + CHECK_KEY)
+        const objects = (page.Contents ?? []).filter(({ Key }) => !Key?.startsWith(own + PROBE_PREFIX))
         const found = objects.map(({ Key = '', Size = 0, LastModified }) => {
           return { key: Key.slice(own.length), size: Size, modifiedMs: LastModified?.getTime() ?? 0 }
         })

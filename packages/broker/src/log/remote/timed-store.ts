@@ -50,6 +50,10 @@ export class TimedStore implements AsyncDisposable {
     return this.#ending.signal.aborted
   }
 
+  probe(): Promise<void> {
+    return this.#within(this.#limits, async () => await this.#store.probe?.())
+  }
+
   put(key: string, source: ObjectSource, { signal, ...condition }: PutOptions = {}): Promise<string> {
     const limits = { timeoutMs: this.#limits.timeoutMs + source.size / PUT_BYTES_PER_MS_MIN, signal }
     return this.#within(limits, (ended) => this.#store.put(key, source, { ...condition, signal: ended }))

@@ -11,6 +11,7 @@ import { objectPrefix } from '../../log/diskless/reference.ts'
 import type { ReadRequest } from '../../log/log.ts'
 import { RemoteLogError } from '../../log/log-errors.ts'
 import { ObjectChunks } from '../../log/remote/object-chunks.ts'
+import { probeAtStartup } from '../../log/remote/startup-probe.ts'
 import { TimedStore } from '../../log/remote/timed-store.ts'
 import type { OpenSegments } from '../../log/segment/open-segments.ts'
 import { hasChapters } from '../../metadata/image/features.ts'
@@ -75,6 +76,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#options = options
     const { store, cacheBytesMax, config } = options
     this.#store = new TimedStore(store, options)
+    this.#track(probeAtStartup(this.#store, options.logger))
     this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
     const chunks = new ObjectChunks({
       store: { get: (key, range) => this.#shared.chunk(key, range) },
