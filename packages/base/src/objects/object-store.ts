@@ -52,6 +52,8 @@ export interface PutOptions {
   readonly onlyIfAbsent?: boolean
   /** Stores the object only if the key has this version now. */
   readonly ifMatch?: string
+  /** A client waits for the object, which fits into memory. It is sent in one request, and does not queue behind other uploads. */
+  readonly isUrgent?: boolean
   /** Ends the upload. The object may be there nevertheless. */
   readonly signal?: AbortSignal
 }

@@ -125,6 +125,35 @@ describe('S3ObjectStore', () => {
     await store.put('a', SMALL, { ifMatch: (await store.get('a', WHOLE)).version })
   })
 
+  test('an urgent upload does not wait while other uploads hold all buffers', async (t) => {
+    const { server, store } = await world(t)
+    const hanging = Array.from({ length: 6 }, () => Promise.withResolvers<void>())
+    server.failNext(
+      ...hanging.map(({ resolve }): Fault => ({ request: /partNumber/, kind: 'hang', afterwards: resolve })),
+    )
+    const bulk = new AbortController()
+    const copies = Promise.allSettled(['a', 'b'].map((key) => store.put(key, LARGE, { signal: bulk.signal })))
+    await Promise.all(hanging.map(({ promise }) => promise))
+    await store.put('urgent', LARGE, { isUrgent: true })
+    assert.deepEqual([...server.objects.keys()], ['cluster-1/urgent'])
+    bulk.abort()
+    await copies
+  })
+
+  test('uploads take turns part by part', async (t) => {
+    const { store } = await world(t)
+    const order: string[] = []
+    const put = (key: string, parts: number) => {
+      const read = async (into: Uint8Array): Promise<number> => {
+        order.push(key)
+        return into.length
+      }
+      return store.put(key, { size: parts * 5 * 2 ** 20, read })
+    }
+    await Promise.all([put('a', 6), put('b', 6), put('c', 2)])
+    assert.ok(order.lastIndexOf('c') < 10, order.join())
+  })
+
   test('a directory bucket fails the probe', async (t) => {
     const { store } = await unprobedWorld(t, { bucket: 'logs--usw2-az1--x-s3' })
     await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })

@@ -1,6 +1,5 @@
 /** An ObjectStore in a bucket of S3, or of a store that speaks its protocol. Its client is loaded with the first one. */
 import type { S3Client } from '@aws-sdk/client-s3'
-import { ByteBudget } from '../byte-budget.ts'
 import { deferred } from '../deferred.ts'
 import { randomUuid, systemRandom } from '../random.ts'
 import { systemTimers } from '../time/node-timers.ts'
@@ -22,11 +21,10 @@ import {
 import { makeClient, type S3Library, type S3Place } from './s3-client.ts'
 import { S3Download } from './s3-download.ts'
 import { failureOf, reasonOf } from './s3-failure.ts'
+import { PartBuffers } from './s3-part-buffers.ts'
 import { type MatchFormat, PROBE_PREFIX, probeWrites } from './s3-probe.ts'
-import { PART_BYTES, Upload, type UploadOptions } from './s3-upload.ts'
+import { Upload, type UploadOptions } from './s3-upload.ts'
 
-/** For the parts of large objects: six at once. */
-const UPLOAD_BYTES_MAX = 6 * PART_BYTES
 /** How long the end waits for uploads to remove their parts. */
 const END_MS_MAX = 3_000
 
@@ -34,7 +32,7 @@ export class S3ObjectStore implements ObjectStore {
   readonly #library: S3Library
   readonly #client: S3Client
   readonly #place: S3Place
-  readonly #memory = new ByteBudget('uploads', UPLOAD_BYTES_MAX)
+  readonly #buffers = new PartBuffers()
   readonly #ending = new AbortController()
   readonly #probeKey = `${PROBE_PREFIX}probe-${randomUuid(systemRandom)}`
   /** Null before the first probe, and after one that has failed. */
@@ -78,15 +76,15 @@ export class S3ObjectStore implements ObjectStore {
 
   async put(key: string, source: ObjectSource, options: PutOptions = {}): Promise<string> {
     assertKey(key)
-    const { signal: callers, onlyIfAbsent = false, ifMatch } = options
+    const { signal: callers, onlyIfAbsent = false, ifMatch, isUrgent = false } = options
     return await this.#attempt(`store object "${key}"`, callers, async (signal) => {
       const format = await this.#writesProbed()
       const condition = { onlyIfAbsent, ...(ifMatch !== undefined && { ifMatch: format(ifMatch) }) }
-      return await this.#upload(key, { source, condition, signal })
+      return await this.#upload(key, { source, condition, signal, isUrgent })
     })
   }
 
-  #upload(key: string, options: Pick<UploadOptions, 'source' | 'condition' | 'signal'>): Promise<string> {
+  #upload(key: string, options: Pick<UploadOptions, 'source' | 'condition' | 'signal' | 'isUrgent'>): Promise<string> {
     const { encryption } = this.#place
     const upload = new Upload({
       ...options,
@@ -98,7 +96,7 @@ export class S3ObjectStore implements ObjectStore {
         ...(encryption?.key == null ? {} : { SSEKMSKeyId: encryption.key }),
       },
       id: randomUuid(systemRandom),
-      memory: this.#memory,
+      buffers: this.#buffers,
     })
     return upload.run()
   }

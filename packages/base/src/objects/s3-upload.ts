@@ -1,20 +1,17 @@
 /**
- * Stores one object in a bucket: a small one with one request, a large one in parts.
+ * Stores one object in a bucket: a small or urgent one with one request, a large one in parts.
  *
  * A repeated request can fail because the first one has succeeded: its condition does not hold any more, or the upload is over. So each
  * object has an id in its metadata, by which an upload that has failed looks for itself.
  */
 import type { PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
-import type { ByteBudget } from '../byte-budget.ts'
-import { deferred } from '../deferred.ts'
 import { allocateForReads } from '../read-memory.ts'
 import { type ObjectSource, ObjectSourceError, ObjectStoreError, type PutOptions, readSource } from './object-store.ts'
 import type { S3Library } from './s3-client.ts'
 import { signContent } from './s3-content.ts'
 import { failureOf, isNamed, wasRepeated } from './s3-failure.ts'
+import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
-/** The least that S3 allows. */
-export const PART_BYTES = 5 * 1_048_576
 const PARTS_AT_ONCE_MAX = 3
 const ID_NAME = 'ottla-upload'
 /** S3 refuses a condition for a moment while another request changes the object. */
@@ -31,8 +28,8 @@ export interface UploadOptions {
   readonly condition: Pick<PutOptions, 'onlyIfAbsent' | 'ifMatch'>
   readonly id: string
   readonly signal: AbortSignal
-  /** For the parts of all uploads. */
-  readonly memory: ByteBudget
+  readonly isUrgent?: boolean
+  readonly buffers: PartBuffers
 }
 
 export type Target = Pick<PutObjectCommandInput, 'Bucket' | 'Key' | 'ServerSideEncryption' | 'SSEKMSKeyId'>
@@ -61,9 +58,11 @@ export class Upload {
 
   /** Resolves with the version of the object. */
   async run(): Promise<string> {
+    const { source, isUrgent, buffers } = this.#options
+    const isWhole = isUrgent || source.size <= PART_BYTES
     for (let conflicts = 1; ; conflicts++) {
       try {
-        return await (this.#options.source.size <= PART_BYTES ? this.#putWhole() : this.#putParts())
+        return await (isWhole ? this.#putWhole() : buffers.during(() => this.#putParts()))
       } catch (error) {
         if (this.#options.signal.aborted || error instanceof ObjectSourceError) throw error
         this.#wasRepeated ||= wasRepeated(error)
@@ -105,26 +104,17 @@ export class Upload {
 
   /** Rejects when no part is under way any more. */
   async #sendParts(upload: UploadInProgress): Promise<Part[]> {
-    const { source, signal } = this.#options
+    const { source, signal, buffers } = this.#options
     const failed = new AbortController()
+    const ended = AbortSignal.any([signal, failed.signal])
     const numbers = Array.from({ length: Math.ceil(source.size / PART_BYTES) }, (_, index) => index + 1).values()
     const parts: Part[] = []
     const sender = async (): Promise<void> => {
       try {
-        await this.#withMemory(async () => {
-          let buffer: Buffer | null = null
-          for (const number of numbers) {
-            buffer ??= allocateForReads(PART_BYTES)
-            const sent = await this.#sendPart(
-              { ...upload, PartNumber: number },
-              buffer,
-              AbortSignal.any([signal, failed.signal]),
-            )
-            parts[number - 1] = sent.part
-            // An earlier attempt may still read the memory.
-            if (sent.wasRepeated) buffer = null
-          }
-        })
+        for (const number of numbers) {
+          const sent = await buffers.lend((buffer) => this.#sendPart({ ...upload, PartNumber: number }, buffer, ended))
+          parts[number - 1] = sent.part
+        }
       } catch (error) {
         failed.abort(error)
         throw error
@@ -145,17 +135,6 @@ export class Upload {
     await signContent(command, content)
     const { ETag, $metadata } = await client.send(command, { abortSignal: signal })
     return { part: { PartNumber: place.PartNumber, ETag }, wasRepeated: ($metadata.attempts ?? 1) > 1 }
-  }
-
-  async #withMemory(run: () => Promise<void>): Promise<void> {
-    const { memory } = this.#options
-    const admitted = deferred<void>()
-    if (memory.take(PART_BYTES, admitted.resolve) !== null) await admitted.promise
-    try {
-      await run()
-    } finally {
-      memory.give(PART_BYTES)
-    }
   }
 
   /** The version of the object if this upload has made it. Null if another one has, there is none, or nobody knows. */

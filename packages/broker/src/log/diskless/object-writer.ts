@@ -162,7 +162,7 @@ export class ObjectWriter implements AsyncDisposable {
     const key = objectKey(clusterId(), object)
     this.#uploads++
     this.#open.add(number)
-    const put = (signal: AbortSignal): Promise<string> => store.put(key, sourceOf(chunks), { signal })
+    const put = (signal: AbortSignal): Promise<string> => store.put(key, sourceOf(chunks), { signal, isUrgent: true })
     const failure = await this.#uploading.run(bytes, put).then(
       () => null,
       (error: Error) => error,
