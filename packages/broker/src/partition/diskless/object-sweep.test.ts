@@ -3,6 +3,8 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
 import { bytesSource } from '@ottla/base/objects/object-store.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { eachSeed } from '@ottla/base/seeds.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
 import { objectKey } from '../../log/diskless/reference.ts'
@@ -219,4 +221,23 @@ test('a partition that blocks the round is named in the log and counted', async 
   w.starts[1] = 5
   await w.sweep.run()
   assert.equal(w.sweep.stats.blockingPartitions, 0)
+})
+
+test('an unknown object stays for the whole quarantine, whenever rounds and restarts happen', async () => {
+  await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
+    const random = seededRandom(seed)
+    const w = await world()
+    await w.put(0, { id: OTHER })
+    let { sweep } = w
+    for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS; ) {
+      await sweep.run()
+      assert.equal((await w.left()).length, 1)
+      if (random.below(2) === 0) sweep = w.start()
+      const stepMs = 1 + random.below(QUARANTINE_MS / 2)
+      w.time.jumpWall(stepMs)
+      elapsedMs += stepMs
+    }
+    await sweep.run()
+    assert.deepEqual(await w.left(), [])
+  })
 })
