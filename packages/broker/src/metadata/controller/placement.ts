@@ -17,6 +17,9 @@ import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import { isCordoned } from '../image/cordoned-brokers.ts'
 import { isEligible, type MetadataImage } from '../image/metadata-image.ts'
 
+/** Added partitions are balanced against this many of the topic's last rounds, so that their cost does not grow with the topic. */
+const EXISTING_ROUNDS_MAX = 32
+
 export interface PlaceableBroker {
   readonly id: number
   readonly rack: string | null
@@ -55,7 +58,9 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
   const fenced = all.filter((broker) => broker.fenced)
   assert(circle.length > 0, 'Placement needs a broker that is not fenced')
   assert(request.replicationFactor <= all.length, 'Placement needs a broker for each replica')
-  const { existing = [], count, replicationFactor, start } = request
+  const { count, replicationFactor, start } = request
+  const rounds = Math.floor((request.existing?.length ?? 0) / circle.length)
+  const existing = request.existing?.slice(Math.max(0, rounds - EXISTING_ROUNDS_MAX) * circle.length) ?? []
   const held = new Tally(existing.flat())
   const led = new Tally(existing.map(([leader]) => leader!))
   const successors = new Successors(existing)
