@@ -112,6 +112,14 @@ test('the high watermark and the log start follow the leader’s, within the log
   assert.deepEqual(told, ['start 2'])
 })
 
+test('a new log start is applied after a change in progress, because the leader reports it only once', async () => {
+  const { parts, role, told, append } = await world()
+  for (const from of [0, 4]) await append(from, 4, 1)
+  const truncating = role.truncateToShared({ epoch: 1, endOffset: 4 })
+  await parts.finished(Promise.all([truncating, role.appendFetched([], { highWatermark: 4, logStartOffset: 2 })]))
+  assert.equal(told.at(-1), 'start 2')
+})
+
 test('a log that begins empty takes over both bounds of its leader, and the safe value for one that is not reported', async () => {
   for (const [reported, bounds] of [
     [{ compactedOffset: 9, cleanOffset: 6 }, [9, 6]],

@@ -95,8 +95,9 @@ export class FollowerRole implements FollowingLog {
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
-    // The records are fetched again, from the log's new end.
-    if (this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')) return
+    // Records are fetched again, from the log's new end. A fetch session reports a new log start only once.
+    const isDropped = this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')
+    if (isDropped && records.length > 0) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#isCleanerThan(leader)) return this.#alone(() => this.#lowerCleanOffset(leader.cleanOffset!))
     if (this.#isEmptyInside(records[0])) await this.#beginWith(records)
