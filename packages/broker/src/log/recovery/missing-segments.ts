@@ -8,10 +8,12 @@
  */
 import { batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import {
+  DELETED_SUFFIX,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
   offsetInName,
   SNAPSHOT_SUFFIX,
+  SWAP_SUFFIX,
   segmentOffsetsIn,
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
@@ -45,8 +47,13 @@ export function lostSegmentIn(
   { logStartOffset, recoveryPoint }: { readonly logStartOffset: number; readonly recoveryPoint: number },
 ): number | null {
   const segments = segmentOffsetsIn(names)
+  const all = new Set(names)
+  const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
+  // The sources of a finished compaction stay for a while under the same base offset, together with their own index.
+  const isOldSource = (name: string): boolean =>
+    !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
   const withLogFile = new Set(
-    names.filter((name) => name.includes(LOG_SUFFIX)).map((name) => Number.parseInt(name, 10)),
+    names.filter((name) => name.includes(LOG_SUFFIX) && !isOldSource(name)).map((name) => Number.parseInt(name, 10)),
   )
   const lost = names
     .flatMap((name) => offsetInName(name, OFFSET_INDEX_SUFFIX) ?? [])
