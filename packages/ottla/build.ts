@@ -114,7 +114,7 @@ function readOnce(code: string, [line, name, source]: RegExpExecArray, index: nu
 
 /** What every start of a broker loads, with all that these files import. */
 const START_COMMAND = join(BROKER, 'start-command.ts')
-const STARTED = [COMMAND.start, START_COMMAND, join(BROKER, 'broker.ts')]
+const STARTED = [COMMAND.start, START_COMMAND, join(BROKER, 'broker.ts'), join(BROKER, 'log/journal/journal.ts')]
 
 /** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
 const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
