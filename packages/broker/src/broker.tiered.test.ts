@@ -462,3 +462,25 @@ test('a topic that becomes tiered while retention deletes its oldest segment is 
   assert.deepEqual([start, copied], [1, 4])
   assert.deepEqual(await readAll(client, start), [1, 2, 3, 4, 5])
 })
+
+test('an upload that is in flight when tiering is disabled does not count when it is enabled again', async () => {
+  await using opened = await open({ 'local.retention.bytes': '-2' })
+  const { world, client } = opened
+  await produce(client, 5)
+  await world.time.run(3000)
+  const put = world.objects.put.bind(world.objects)
+  world.objects.put = async (key, source, options) => {
+    if (key.endsWith('.segment')) await world.time.sleep(6000)
+    return await put(key, source, options)
+  }
+  await produce(client, 1)
+  await world.time.run(2000)
+  await alterTopic(client, { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+  await world.time.run(10_000)
+  assert.deepEqual(await segments(world), [])
+  world.objects.put = put
+  await alterTopic(client, { 'remote.storage.enable': 'true', 'local.retention.bytes': '1' })
+  await world.time.run(10_000)
+  assert.equal((await offsets(client))['-4'], 5)
+  assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5])
+})

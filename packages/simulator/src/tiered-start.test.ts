@@ -185,3 +185,22 @@ test('replicas that do not know where the partition starts report their logs aft
   assert.equal(w.state().isr.length, 3)
   assert.deepEqual(await w.read(), numbers(10))
 })
+
+test('a replica that crashes right after tiering was enabled still knows where the partition begins', async () => {
+  const configs = { 'remote.storage.enable': 'false', 'retention.bytes': '2000' }
+  await using w = await tieredWorld({ replicas: [1, 2], configs })
+  const { cluster, client } = w
+  await w.put(10)
+  await cluster.time.run(5000)
+  const changes = [{ name: 'remote.storage.enable', operation: 'set', value: 'true' } as const]
+  await cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+  await cluster.time.run(100)
+  const { logStartOffset } = w.held(2)
+  for (const id of [1, 2]) cluster.crashBroker(id, { power: true })
+  assert.match(
+    String(cluster.disk(2).readFile('/data/remote-start-offset-checkpoint')),
+    RegExp(`t 0 ${logStartOffset}`),
+  )
+  await cluster.startBroker(1)
+  await cluster.startBroker(2)
+})

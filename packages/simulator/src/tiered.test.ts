@@ -1,11 +1,16 @@
 /** Tiered topics on several brokers: replicas that begin with what only the object store has, and leaders that follow each other. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterPartitionReassignments, deleteTopics, electLeaders } from '@ottla/client/admin.ts'
+import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
+import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders } from '@ottla/client/admin.ts'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { numbers, PLACE, TOPIC, tieredWorld } from './tiered-world.ts'
+import { copyOf, restore } from './disk-copy.ts'
+import { DATA_DIRECTORY } from './machine.ts'
+import { Bucket } from './tiered/bucket.ts'
+import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
 test('a new replica copies only what its leader has on the disk, and leads the whole partition later', async () => {
   await using w = await tieredWorld({ replicas: [1] })
@@ -48,21 +53,45 @@ test('the leaders that follow each other copy each record once', async () => {
   for (const id of [1, 2, 3]) assert.equal(w.held(id).log.logStartOffset, 29)
 })
 
-test('after an unclean election readers get the records of the new leader, also where the old one had copied its own', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+/** Broker 2 is elected with 4 of 10 records, of which 9 are uploaded. */
+async function electUncleanly(w: Awaited<ReturnType<typeof tieredWorld>>, { isStoreDown }: { isStoreDown: boolean }) {
   const { cluster } = w
   await w.put(4)
   await cluster.stopBroker(2)
-  await w.put(6, 'lost ')
+  await w.put(6, 'old')
   await cluster.time.run(10_000)
   assert.equal(w.held(1).log.logStartOffset, 9)
   await cluster.stopBroker(1)
+  cluster.objects.isDown = isStoreDown
   await cluster.startBroker(2)
   await cluster.time.untilTrue(() => w.state().leader === -1)
   await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
   await cluster.time.untilTrue(() => w.state().leader === 2)
+}
+
+const named = (name: string, from: number, to: number) =>
+  numbers(to)
+    .slice(from)
+    .map((number) => name + number)
+
+test('after an unclean election the partition continues after the uploaded records', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2] })
+  await electUncleanly(w, { isStoreDown: false })
+  await w.put(2, 'new')
+  await w.cluster.startBroker(1)
+  await w.cluster.time.untilTrue(() => w.state().isr.length === 2)
+  await w.cluster.stopBroker(2)
+  assert.deepEqual(await w.read(), [...numbers(4), ...named('old', 4, 9), ...named('new', 10, 12)])
+})
+
+test('uploaded records that an unclean leader has replaced during an outage of the store are quarantined, and can be read', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2] })
+  const { cluster, client } = w
+  const { time } = cluster
+  await electUncleanly(w, { isStoreDown: true })
   await w.put(8, 'new')
-  await cluster.time.run(10_000)
+  cluster.objects.isDown = false
+  await cluster.time.run(40_000)
   await cluster.startBroker(1)
   await cluster.time.untilTrue(() => w.state().isr.length === 2)
   await cluster.time.run(10_000)
@@ -71,7 +100,48 @@ test('after an unclean election readers get the records of the new leader, also 
   await cluster.stopBroker(2)
   await cluster.time.run(15_000)
   assert.deepEqual(await w.read(), expected)
-  assert.deepEqual(await w.objects(), numbers(11).map(Number))
+  const error = cluster.logger(2).lines.find(({ message }) => message.includes('They are quarantined'))!
+  assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
+  // The procedure of docs/storage.md.
+  await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))
+  await time.run(3000)
+  const bucket = new Bucket(cluster)
+  const [from, to] = [TOPIC, 'recovered'].map((name) => bucket.prefixOf(cluster.image.topicsByName.get(name)!.id))
+  const objects = [...(await bucket.copy(from))].filter(([key]) => !key.endsWith(MANIFEST_NAME))
+  const keyOf = (key: string) => (key === error.fields['key'] ? to + MANIFEST_NAME : key.replace(from!, to!))
+  await bucket.write(new Map(objects.map(([key, content]) => [keyOf(key), content])))
+  await cluster.stopBroker(1)
+  await cluster.startBroker(1)
+  await time.run(10_000)
+  const values = await time.until(readValues(client, 'recovered'))
+  assert.deepEqual(
+    values.map((value) => value.split(' ')[0]),
+    named('old', 4, 9),
+  )
+})
+
+test('a cluster that is restored from a backup continues after the uploaded records, also if a producer is waiting', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  const { cluster } = w
+  await w.put(4)
+  await cluster.time.run(3000)
+  const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
+  const restoreMetadata = cluster.snapshotMetadata()
+  await w.put(6)
+  await cluster.time.run(3000)
+  for (const [id, copy] of disks) {
+    cluster.crashBroker(id, { power: false })
+    cluster.replaceDisk(id)
+    restore(cluster.disk(id), copy)
+    cluster.disk(id).syncAll()
+  }
+  restoreMetadata()
+  cluster.objects.latencyMs.get = 1000
+  for (const id of cluster.ids) await cluster.startBroker(id)
+  await w.put(1)
+  cluster.objects.latencyMs.get = 0
+  await cluster.time.untilTrue(() => w.state().isr.length === 3)
+  assert.deepEqual(await w.read(), [...numbers(9), '10'])
 })
 
 test('if all disks of a partition are lost, what was copied is still there, and the partition goes on behind it', async () => {

@@ -75,5 +75,8 @@ export function remoteMetrics(partitions: Iterable<Partition>): string {
       'Led partitions whose copies wait for room in the object store',
       sums('waitingForRoom'),
     ),
+    gauge('ottla_remote_quarantined_objects', 'Objects that no manifest lists', sums('quarantinedObjects')),
+    gauge('ottla_remote_quarantined_bytes', 'The size of these objects', sums('quarantinedBytes')),
+    gauge('ottla_remote_missing_offsets', 'Offsets that neither tier has, of led partitions', sums('missingOffsets')),
   ].join('')
 }

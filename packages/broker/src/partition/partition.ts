@@ -162,6 +162,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.#openTiers(options.remoteStartOffset ?? null)
+    // Unless the topic is new, these files may be from a backup.
+    if (this.leaderEpoch > 0 || log.logEndOffset > 0) this.remote?.comparison.doubt()
     this.#takeRole()
   }
 
@@ -272,6 +274,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#image = image
     if (isNewEpoch) {
       this.#takeRole()
+      if (this.isLeader) this.remote?.comparison.compareSoon()
       this.#fetches.wake()
       return
     }
@@ -297,8 +300,12 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
     // The copy of another log may have ended early. What comes from now on has all its deletions.
     this.removedDeletions.logEndsAt(this.#log.logEndOffset)
-    if (this.#leader === null) this.#leader = this.#newLeader()
-    else this.#leader.beginTerm(this.#image)
+    if (this.#leader === null) {
+      // The election may have been unclean.
+      if (this.#image.isr.length === 1 && this.#image.replicas.length > 1) this.remote?.comparison.doubt()
+      this.remote?.comparison.elected()
+      this.#leader = this.#newLeader()
+    } else this.#leader.beginTerm(this.#image)
     this.#leader.advance()
   }
 
@@ -334,6 +341,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   #openTiers(startOffset: number | null): void {
     const { remote, deletesRemote } = this.#rules
     const isNeeded = remote !== null || deletesRemote
+    this.remote?.close()
     this.#tiers = isNeeded ? new Tiers(this, { storage: this.#remoteStorage, startOffset }) : null
   }
 
@@ -360,6 +368,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#tiers?.restarted()
     this.#fetches.changed()
     if (this.#leader === null) return
+    this.remote?.comparison.elected()
     // This broker was elected meanwhile, or before: its epoch begins where the log ends now.
     assert(this.#leader.producersWaiting === 0, 'No producer waits for records that are cut')
     this.#takeRole()
@@ -481,8 +490,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Why nothing can be appended here now; null if it can. */
   get refusal(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
-    // A new topic has nothing in the object store.
-    if (this.leaderEpoch > 0 && this.isTiered && this.#tiers!.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+    if (this.isTiered && this.#tiers!.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while it cuts its log: what is in the log now may be gone in a moment.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'

@@ -248,9 +248,19 @@ export class Partitions implements AsyncDisposable {
       else {
         held.partition.update(image)
         this.#replication.update(held.partition)
-        held.partition.configure(this.#settings.rules(topic), this.#settings.log(topic, held.segmentJitter))
+        this.#configure(held, topic)
       }
     }
+  }
+
+  #configure({ partition, directory: { checkpoints }, segmentJitter }: Held, topic: TopicImage): void {
+    const wasTiered = partition.isTiered
+    partition.configure(this.#settings.rules(topic), this.#settings.log(topic, segmentJitter))
+    if (wasTiered || !partition.isTiered) return
+    // Another replica may upload older records. After a crash, the offsets between them and this log would count as a gap.
+    checkpoints.noteRemoteStart({ topic: topic.name, partition: partition.index }, partition.logStartOffset)
+    // The periodic checkpoint retries, and logs the error.
+    checkpoints.remoteStarts.flush().catch(() => undefined)
   }
 
   #wentOffline(partition: Partition): void {
@@ -274,7 +284,7 @@ export class Partitions implements AsyncDisposable {
     if (partition.isOffline) return this.#wentOffline(partition)
     this.#opener.cameBack(partition)
     partition.update(image)
-    partition.configure(this.#settings.rules(topic), this.#settings.log(topic, held.segmentJitter))
+    this.#configure(held, topic)
     this.#replication.update(partition)
     this.#options.onOpened?.(partition)
   }

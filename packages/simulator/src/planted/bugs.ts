@@ -5,6 +5,7 @@
  */
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
+import { TIERED_BUGS } from './tiered-bugs.ts'
 
 export interface Edit {
   /** Below packages/. */
@@ -976,10 +977,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       {
         file: 'broker/src/partition/remote/remote-writer.ts',
         from: 'for (const { name } of known) left.delete(name)',
-        to: 'for (const { name } of known) if (epochInName(name) === leaderEpoch) left.delete(name)',
+        to: 'for (const { name } of known) if (parseObjectName(name)?.leaderEpoch === leaderEpoch) left.delete(name)',
       },
     ],
   },
   ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
+  ...TIERED_BUGS,
 ]

@@ -10,6 +10,7 @@ import { DATA_DIRECTORY } from '../machine.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'
 import type { Operator } from './operator.ts'
+import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
 /** The age of a backup when it is restored. */
@@ -17,6 +18,21 @@ const BACKUP_AGE_MS_MAX = 8000
 const RESTORE_MS = 100
 /** Each needs CPU time until the faults end. */
 const OLD_PROCESSES_MAX = 2
+const HINDER_RESTORE = [
+  'remote.comparison-timed-out',
+  'manifest.truncated',
+  'manifest rolled back',
+  'manifest lost',
+  'bucket rolled back',
+]
+
+/**
+ * Whether acknowledged records may be lost. After a restore, the bucket's newer ones survive only if the leader reads an intact manifest
+ * before its own log has committed records at their offsets.
+ */
+export function mayHaveLostRecords({ counts }: Trial, { isUnclean }: TieredPlan): boolean {
+  return isUnclean || (counts.has('backup restored') && HINDER_RESTORE.some((event) => counts.has(event)))
+}
 
 export class Disasters {
   readonly #host: FaultHost
@@ -40,12 +56,17 @@ export class Disasters {
       const { topics } = this.#operator
       if (topics.length > 0) void begin(this.#host.pick(topics))
     }
-    return [
-      ['restored-backup', () => this.#backUp()],
-      ['replaced-process', (id) => this.#replaceProcess(id)],
+    const ofManifests: readonly Fault[] = [
       ['bucket-rollback', () => void this.#rollBackBucket()],
       ['manifest-rollback', onTopic((topic) => this.#rollBackManifest(topic))],
       ['lost-manifest', onTopic((topic) => this.#loseManifest(topic))],
+    ]
+    // In production, an idle leader checks its manifest less often than a run lasts.
+    const isChecked = this.#host.cluster.probes!.of(0, () => false).knob('remote.orphan-scan-interval-ms') !== undefined
+    return [
+      ...(isChecked ? ofManifests : []),
+      ['restored-backup', () => this.#backUp()],
+      ['replaced-process', (id) => this.#replaceProcess(id)],
       ['lost-object', onTopic((topic) => (topic.plan.isDiskless ? this.#loseShared() : this.#loseSegment(topic)))],
     ]
   }
@@ -75,6 +96,7 @@ export class Disasters {
         cluster.disk(id).syncAll()
         after(RESTORE_MS, () => this.#host.start(id))
       }
+      for (const topic of topics) topic.forgottenEpoch = Math.max(topic.forgottenEpoch, topic.state.leaderEpoch)
       restoreMetadata()
       for (const [topic, endOffset] of endOffsets) void this.#keepAfterRestore(topic, endOffset)
     })
@@ -126,7 +148,7 @@ export class Disasters {
   /** All segments stay intact, so no record may be lost. */
   async #loseManifest(topic: TopicLoad): Promise<void> {
     const keys = await this.#bucket.keys(this.#bucket.prefixOf(topic.id) + MANIFEST_NAME)
-    if (keys.length > 0) await this.#lose(keys[0]!)
+    if (keys.length > 0) await this.#lose(keys[0]!, 'manifest lost')
   }
 
   async #loseSegment(topic: TopicLoad): Promise<void> {
@@ -147,9 +169,9 @@ export class Disasters {
     await this.#lose(keys[random.below(keys.length)]!)
   }
 
-  async #lose(key: string): Promise<void> {
+  async #lose(key: string, event = 'object lost'): Promise<void> {
     await this.#bucket.delete([key])
-    this.#report('object lost', key)
+    this.#report(event, key)
   }
 
   #report(event: string, details: string): void {

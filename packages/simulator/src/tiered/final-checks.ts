@@ -14,6 +14,7 @@ import {
   unfinishedWork,
 } from './background-work.ts'
 import { Bucket } from './bucket.ts'
+import { mayHaveLostRecords } from './disasters.ts'
 import type { Operator } from './operator.ts'
 import { type Reading, rangesOf } from './record-history.ts'
 import type { TieredPlan } from './tiered-plan.ts'
@@ -60,14 +61,14 @@ export class FinalChecks {
     await this.#await(() => this.#first((topic) => (topic.isReading ? 'stuck: a consumer makes no progress' : null)))
     await Promise.all(this.#topics.map((topic) => this.#within(sendOne(topic), `stuck: ${topic.name} takes no record`)))
     await this.#await(() => (cluster.objects.lateRequests > 0 ? 'stuck: requests are still in flight' : null))
-    await this.#awaitRest({ removesOrphans: this.#isShortened('remote.orphan-scan-interval-ms') })
+    await this.#awaitRest()
     const first = await Promise.all(this.#topics.map((topic) => this.#checkRecords(topic)))
     const leaders = this.#topics.map(({ state }) => state.leader)
     await this.#restart(new Set(leaders))
     await Promise.all(
       this.#topics.map((topic, at) => this.#checkFollowers(topic, { leader: leaders[at]!, reading: first[at]! })),
     )
-    await this.#awaitRest({ removesOrphans: true })
+    await this.#awaitRest()
   }
 
   /** Lets each of the other replicas lead. It takes over the manifest, and must serve the same records as the first leader. */
@@ -80,7 +81,7 @@ export class FinalChecks {
         if (topic.state.leader !== id) await this.#options.operator.moveLeader(topic, id)
         return topic.replica(id)?.isLeader ? null : `stuck: broker ${id} does not become the leader of ${topic.name}`
       })
-      await this.#await(() => this.#pendingWork(topic, { removesOrphans: true }))
+      await this.#await(() => this.#pendingWork(topic))
       compareLeaders(topic, [first.reading, await this.#checkRecords(topic)])
     }
   }
@@ -98,16 +99,13 @@ export class FinalChecks {
     trial.log('the object store is repaired')
   }
 
-  /** `removesOrphans`: whether each leader scans for orphaned objects in time. */
-  async #awaitRest(options: { readonly removesOrphans: boolean }): Promise<void> {
-    for (const topic of this.#topics) await this.#await(() => this.#pendingWork(topic, options))
+  async #awaitRest(): Promise<void> {
+    for (const topic of this.#topics) await this.#await(() => this.#pendingWork(topic))
     await this.#await(() => this.#unneededObjects())
   }
 
-  async #pendingWork(
-    topic: TopicLoad,
-    { removesOrphans }: { readonly removesOrphans: boolean },
-  ): Promise<string | null> {
+  async #pendingWork(topic: TopicLoad): Promise<string | null> {
+    const removesOrphans = this.#isShortened('remote.orphan-scan-interval-ms')
     const view = await this.#viewOf(topic)
     if (view === null) return `stuck: a replica of ${topic.name} is offline`
     const anomaly = this.#replication(topic) ?? unfinishedWork(view) ?? (removesOrphans ? orphanedObjects(view) : null)
@@ -155,12 +153,12 @@ export class FinalChecks {
   }
 
   async #checkRecords(topic: TopicLoad): Promise<Reading> {
-    const { isUnclean } = this.#options.plan
+    const { trial, plan } = this.#options
     const reading = await this.#within(readAll(topic), `stuck: a consumer of ${topic.name} does not reach the end`)
     const view = await this.#viewOf(topic)
     if (view === null) throw new Anomaly(`stuck: a replica of ${topic.name} is offline`)
     const [anomaly] = [
-      ...(isUnclean ? [] : topic.history.check(reading, view.leader.logStartOffset)),
+      ...(mayHaveLostRecords(trial, plan) ? [] : topic.history.check(reading, view.leader.logStartOffset)),
       ...missingObjects(view, { allowsGaps: false }),
     ]
     if (anomaly !== undefined) throw new Anomaly(`${anomaly} (${topic.name})`)

@@ -1,7 +1,6 @@
 /** Tiered and diskless topics under faults of brokers and of the object store, and under the actions of an operator. */
 import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { TIERED_KNOWN_FAULTS } from './known-faults.ts'
 import { runTieredTrial } from './tiered-trial.ts'
 
 export const TIERED_SCENARIO: Scenario = {
@@ -9,6 +8,6 @@ export const TIERED_SCENARIO: Scenario = {
   summary: 'tiered and diskless topics, and their bucket',
   faultsMs: 15_000,
   expected: [...REMOTE_PROBES.states, ...REMOTE_PROBES.branches, 'process replaced', 'object lost'],
-  knownFaults: TIERED_KNOWN_FAULTS,
+  knownFaults: [],
   run: runTieredTrial,
 }

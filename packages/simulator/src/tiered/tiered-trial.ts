@@ -8,6 +8,7 @@ import { SimulatedCluster } from '../cluster.ts'
 import { FaultSchedule } from '../faults/fault-schedule.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'
+import { mayHaveLostRecords } from './disasters.ts'
 import { Anomaly, FinalChecks } from './final-checks.ts'
 import { type Operation, Operator } from './operator.ts'
 import { tieredFaults } from './tiered-faults.ts'
@@ -22,7 +23,7 @@ const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
 const FLAKY_ONE_IN = 4
 const FLAKY_REQUESTS_ONE_IN = 5
 const LATE_REQUEST_MS_MAX = 10_000
-const ROLLBACKS = /^disaster:(.*-rollback|restored-backup)$/
+const ROLLBACKS = /^disaster:(.*-rollback|restored-backup|lost-manifest)$/
 /** The states that may trigger faults. Those of replication are far more frequent, and would crowd these out. */
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
@@ -116,12 +117,12 @@ class TieredTrial {
 
   /** Lets time pass until `acting` ends or an anomaly shows. Losses come first: they are what a user notices. */
   async #watch(acting: Promise<void>): Promise<string[]> {
-    const { cluster, plan } = this.#options
+    const { cluster, plan, trial } = this.#options
     const outcome: { isDone: boolean; error?: unknown } = { isDone: false }
     void acting.catch((error) => Object.assign(outcome, { error })).then(() => Object.assign(outcome, { isDone: true }))
     const seen = (): string[] => {
       const { topics, deletedTopics } = this.#operator
-      const checked = plan.isUnclean ? [] : [...topics, ...deletedTopics]
+      const checked = mayHaveLostRecords(trial, plan) ? [] : [...topics, ...deletedTopics]
       return checked.flatMap(({ name, history }) => history.anomalies.map((anomaly) => `${anomaly} (${name})`))
     }
     while (!outcome.isDone && seen().length === 0) {
@@ -160,6 +161,8 @@ class TieredTrial {
     if ([...trial.features].some((feature) => ROLLBACKS.test(feature))) return
     for (const { id, name } of this.#operator.topics) {
       const manifest = await new Bucket(cluster).manifest(id)
+      const gapAt = manifest?.segments.find((one, at, all) => at > 0 && one.startOffset > all[at - 1]!.endOffset)
+      if (gapAt !== undefined) this.#mistakes.push(`gap: the manifest of ${name} lacks offsets before ${gapAt.name}`)
       const before = this.#manifests.get(id)
       const endOffset = manifest?.segments.at(-1)?.endOffset
       this.#manifests.delete(id)

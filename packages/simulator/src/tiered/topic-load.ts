@@ -36,6 +36,8 @@ export class TopicLoad {
   wasTieringDisabled = false
   /** Objects were lost, so the operator has to delete the records below this offset. Infinity: all records. */
   damagedTo = 0
+  /** The highest leader epoch before a backup was restored. Clients ignore the leaders of lower ones. */
+  forgottenEpoch = -1
   readonly #options: TopicLoadOptions
   readonly #producer: Producer
   readonly #random: Random

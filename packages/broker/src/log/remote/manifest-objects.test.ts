@@ -6,7 +6,8 @@ import { seededRandom } from '@ottla/base/random.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { type Chapter, formatManifest, MANIFEST_NAME } from './manifest.ts'
 import { ManifestObjects } from './manifest-objects.ts'
-import { objectName, type RemoteSegment, segmentsFrom, sharedSegments } from './remote-segments.ts'
+import { objectName } from './object-names.ts'
+import { type RemoteSegment, segmentsBelow, segmentsFrom } from './remote-segments.ts'
 
 const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
 
@@ -42,10 +43,13 @@ test('whatever is copied, deleted and cut off, the manifest is read as it was wr
       if (random.below(3) === 0) segments = segmentsFrom(segments, start + random.below(20))
       if (random.below(5) === 0) {
         end = Math.max(segments[0]?.startOffset ?? 0, end - random.below(30))
-        segments = sharedSegments(segments, { epochs: [], logEndOffset: end })
+        segments = segmentsBelow(segments, end)
       }
       const condition = version === null ? { onlyIfAbsent: true } : { ifMatch: version }
-      const written = await objects.write({ write: `${write}`, leaderEpoch: write, chapters, segments }, condition)
+      const written = await objects.write(
+        { write: `${write}`, leaderEpoch: write, startOffset: 0, chapters, segments },
+        condition,
+      )
       const read = await objects.read(random.below(2) === 0 ? chapters : [])
       assert.deepEqual(read, written)
       assert.deepEqual(read!.manifest.segments, segments)
@@ -57,7 +61,10 @@ test('whatever is copied, deleted and cut off, the manifest is read as it was wr
 
 test('what each copy writes is a small part of the whole list', async () => {
   const { objects, store } = world(10)
-  let stored = await objects.write({ write: '', leaderEpoch: 1, chapters: [], segments: [] }, { onlyIfAbsent: true })
+  let stored = await objects.write(
+    { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments: [] },
+    { onlyIfAbsent: true },
+  )
   for (let count = 0; count < 500; count++) {
     const { manifest, version } = stored
     const segments = [...manifest.segments, segmentAt(count, 1)]
@@ -72,7 +79,10 @@ test('what each copy writes is a small part of the whole list', async () => {
 test('a long manifest of an earlier version gets its chapters with the next writes', async () => {
   const { objects, store, names } = world(10)
   const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
-  const content = await formatManifest({ write: 'x', leaderEpoch: 1, chapters: [], segments }, async () => {})
+  const content = await formatManifest(
+    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    async () => {},
+  )
   await store.put(MANIFEST_NAME, bytesSource(content))
   const counts: number[] = []
   for (let write = 0; write < 4; write++) {
@@ -87,14 +97,17 @@ test('a long manifest of an earlier version gets its chapters with the next writ
 test('no chapters are written while brokers may not know them', async () => {
   const { objects, names } = world(Infinity)
   const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
-  await objects.write({ write: 'x', leaderEpoch: 1, chapters: [], segments }, { onlyIfAbsent: true })
+  await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
   assert.deepEqual(await names(), [])
 })
 
 test('a reader whose chapters are deleted meanwhile reads again, and a chapter that is lost is told', async () => {
   const { objects, store, names } = world(2)
   const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
-  const first = await objects.write({ write: 'x', leaderEpoch: 1, chapters: [], segments }, { onlyIfAbsent: true })
+  const first = await objects.write(
+    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    { onlyIfAbsent: true },
+  )
   const get = store.get.bind(store)
   store.get = async (key, range) => {
     if (key === MANIFEST_NAME) return await get(key, range)

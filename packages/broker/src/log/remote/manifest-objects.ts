@@ -17,7 +17,8 @@ import {
   parseManifest,
   segmentsBehind,
 } from './manifest.ts'
-import { objectName, type RemoteSegment } from './remote-segments.ts'
+import { objectName } from './object-names.ts'
+import type { RemoteSegment } from './remote-segments.ts'
 import type { TimedStore } from './timed-store.ts'
 
 const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
@@ -28,6 +29,17 @@ export interface StoredManifest {
   readonly manifest: Manifest
   /** Of the object. */
   readonly version: string
+}
+
+/** As after a rollback of the manifest to a version whose oldest chapter has expired since. */
+export class MissingChapterError extends ManifestError {
+  /** The manifest with only the segments that it lists itself. */
+  readonly rest: StoredManifest
+
+  constructor(message: string, rest: StoredManifest) {
+    super(message)
+    this.rest = rest
+  }
 }
 
 export interface ManifestObjectsOptions {
@@ -72,7 +84,8 @@ export class ManifestObjects {
         if (!hasFailed(error, 'absent')) throw error
         // The leader may have written the manifest without this chapter meanwhile.
         if (version === earlier) {
-          throw new ManifestError(`Cannot read "${key}": a chapter is missing: ${(error as Error).message}`)
+          const message = `Cannot read "${key}": a chapter is missing: ${(error as Error).message}`
+          throw new MissingChapterError(message, { manifest: { ...root, chapters: [] }, version })
         }
         earlier = version
       }
@@ -100,6 +113,16 @@ export class ManifestObjects {
     const written = { ...manifest, chapters: [...kept, ...added] }
     const content = await formatManifest(written, this.#turn)
     return { manifest: written, version: await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition) }
+  }
+
+  /** Stores a manifest of these segments under a name of its own, which it resolves with. Rejects with ObjectStoreError. */
+  async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
+    const { store, keyOf, random } = this.#options
+    const [write, { startOffset }] = [randomUuid(random), segments[0]!]
+    const name = objectName({ firstOffset: startOffset, leaderEpoch, random: write, kind: 'quarantine' })
+    const content = await formatManifest({ write, leaderEpoch, startOffset, chapters: [], segments }, this.#turn)
+    await store.put(keyOf(name), bytesSource(content))
+    return name
   }
 
   /** The newest segments stay in the manifest: what an unclean election cuts off is mostly there. */

@@ -8,7 +8,8 @@
  * All these objects have a line of JSON for themselves, and then one for each thing that they name:
  *
  * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700 }`, the chapters as
- *   `["name", endOffset]`, and the newer segments. Without chapters it has version 1, and neither `startOffset` nor `chapters`.
+ *   `["name", endOffset]`, and the newer segments. Without chapters it has version 1, and no `chapters`; then it has `startOffset`
+ *   only if it has no segments, and earlier releases leave it out.
  * - chapter: `{ "version": 1, "segments": 500 }`, and its segments
  *
  * `write` is different in each write, so a leader that has lost the answer to a write sees whether it happened. A segment is an array with
@@ -18,7 +19,6 @@
  * - Only the leader writes it, and only in place of the version that it has read. A leader that finds a later leader epoch has been
  *   replaced, and writes no more.
  * - Records below `startOffset` do not count, though a chapter has their segments.
- * - An object that no manifest names is not needed, once a leader has written the manifest in a later epoch than that in its name.
  */
 import { assert } from '@ottla/base/assert.ts'
 import { type RemoteSegment, segmentFrom, segmentsFrom } from './remote-segments.ts'
@@ -32,6 +32,8 @@ export interface Chapter {
 export interface Manifest {
   readonly write: string
   readonly leaderEpoch: number
+  /** Where the partition begins if there are no segments; otherwise, or if that is not known, 0. */
+  readonly startOffset: number
   /** These have the first segments. */
   readonly chapters: readonly Chapter[]
   /** All that count. */
@@ -39,8 +41,7 @@ export interface Manifest {
 }
 
 /** What the manifest itself has. */
-export interface ManifestRoot extends Pick<Manifest, 'write' | 'leaderEpoch'> {
-  readonly startOffset: number
+export interface ManifestRoot extends Pick<Manifest, 'write' | 'leaderEpoch' | 'startOffset'> {
   readonly chapters: readonly { readonly name: string; readonly endOffset: number }[]
   /** Those behind the chapters. */
   readonly segments: readonly RemoteSegment[]
@@ -78,10 +79,12 @@ export function segmentsBehind(
   return segmentsFrom(segments, chapters.at(-1)?.segments.at(-1)?.endOffset ?? 0)
 }
 
-export function formatManifest({ write, leaderEpoch, chapters, segments }: Manifest, turn: Turn): Promise<Buffer> {
+export function formatManifest(manifest: Manifest, turn: Turn): Promise<Buffer> {
+  const { write, leaderEpoch, chapters, segments } = manifest
   const own = segmentsBehind(chapters, segments)
   if (chapters.length === 0) {
-    return formatLines([{ version: PLAIN_VERSION, write, leaderEpoch, segments: own.length }], own, turn)
+    const start = own.length === 0 && { startOffset: manifest.startOffset }
+    return formatLines([{ version: PLAIN_VERSION, write, leaderEpoch, ...start, segments: own.length }], own, turn)
   }
   const { startOffset } = segments[0]!
   const counts = { chapters: chapters.length, segments: own.length }
@@ -165,7 +168,8 @@ export function joinManifest(root: ManifestRoot, chapters: readonly Chapter[], k
   const areJoined = lists.every((list, at) => at === 0 || list[0]!.startOffset >= lists[at - 1]!.at(-1)!.endOffset)
   const areWhole = root.chapters.every(({ endOffset }, at) => chapters[at]!.segments.at(-1)?.endOffset === endOffset)
   if (!areJoined || !areWhole) throw new ManifestError(`Cannot read "${key}": its chapters do not fit`)
-  return { write, leaderEpoch, chapters, segments: segmentsFrom(lists.flat(), startOffset) }
+  const segments = segmentsFrom(lists.flat(), startOffset)
+  return { write, leaderEpoch, startOffset: segments.length === 0 ? startOffset : 0, chapters, segments }
 }
 
 async function parseSegments(

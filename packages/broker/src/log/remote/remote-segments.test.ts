@@ -2,14 +2,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import type { EpochStart } from '../files/leader-epochs.ts'
+import { objectName } from './object-names.ts'
 import {
-  epochInName,
+  coveredEndOffset,
   epochsBelow,
-  objectName,
   type RemoteSegment,
   segmentFrom,
+  segmentsBelow,
   segmentsFrom,
-  sharedSegments,
+  sharedEndOffset,
 } from './remote-segments.ts'
 
 const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
@@ -20,11 +21,19 @@ function segment(startOffset: number, endOffset: number, epochs: readonly EpochS
   return { name, baseOffset: startOffset, startOffset, endOffset, epochs, ...times, sizes: SIZES }
 }
 
-test('the name of an object tells its epoch, and other names none', () => {
-  for (const kind of ['segment', 'chapter'] as const) {
-    assert.equal(epochInName(objectName({ firstOffset: 5, leaderEpoch: 12, random: 'a-b_C', kind })), 12)
+test('an epoch that compaction has hidden from a replica is no divergence, wherever it lies in the list', () => {
+  for (let hidden = 1; hidden < 19; hidden++) {
+    const history = Array.from({ length: 20 }, (_, offset) => Math.sign(offset - hidden) + 1)
+    const segments = history.map((epoch, offset) => segment(offset, offset + 1, [{ epoch, startOffset: offset }]))
+    const epochs = epochsOf(history, 0, 20).filter(({ epoch }) => epoch !== 1)
+    assert.equal(sharedEndOffset(segments, { epochs, logEndOffset: 25 }), 20)
   }
-  for (const name of ['manifest.json', '5-1-a.segment', '']) assert.equal(epochInName(name), null)
+})
+
+test('segments after a gap do not cover the offsets before it', () => {
+  const segments = [segment(5, 10, []), segment(10, 20, []), segment(25, 30, [])]
+  const covered = [0, 5, 12, 22, 25, 40].map((offset) => coveredEndOffset(segments, offset))
+  assert.deepEqual(covered, [0, 20, 20, 22, 30, 40])
 })
 
 /** The leader epoch of each record, with the offset as its index. */
@@ -62,7 +71,7 @@ test('a new leader takes over exactly the records that its own history has', () 
     // The log may know its epochs from any record on.
     const known = random.below(shared.length + 1)
     const lineage = { epochs: epochsOf(own, Math.min(known, own.length), own.length), logEndOffset: own.length }
-    const kept = sharedSegments(segments, lineage)
+    const kept = segmentsBelow(segments, sharedEndOffset(segments, lineage))
     const expected = sharedLength(copied, own)
     assert.equal(kept.at(-1)?.endOffset ?? 0, expected, JSON.stringify({ copied, own, known }))
     assert.deepEqual(epochsBelow(kept, expected), epochsOf(copied, 0, expected))

@@ -1,7 +1,7 @@
 /**
  * The segments that a partition has in the object store: what is known of each, and what a leader does with the list of them. Pure.
  *
- * A list is in the order of the offsets, and its segments do not overlap. There may be gaps, as in a log.
+ * A list is in the order of the offsets, and its segments do not overlap. A gap between two of them is damage.
  */
 import { firstIndex } from '@ottla/base/first-index.ts'
 import type { EpochStart } from '../files/leader-epochs.ts'
@@ -43,33 +43,47 @@ export interface Lineage {
 }
 
 /**
- * The segments without what the leader's own history does not have: an earlier leader may have copied records that were lost in an
- * unclean election. All that follows the first difference goes. An epoch that began before all that the leader knows counts as its own.
+ * The offset below which the log has the same records as the segments. As a follower does, this looks for the last epoch that both know:
+ * compaction may have removed all records of an earlier one before a replica saw them. An epoch before all that the log knows counts as known.
  */
-export function sharedSegments(segments: readonly RemoteSegment[], own: Lineage): readonly RemoteSegment[] {
-  const at = firstThat(segments, (segment) => sharedEnd(segment, own) < segment.endOffset)
+export function sharedEndOffset(segments: readonly RemoteSegment[], { epochs, logEndOffset }: Lineage): number {
+  const own = epochs.filter(({ startOffset }) => startOffset < logEndOffset)
+  for (let at = segments.length - 1; at >= 0; at--) {
+    const segment = segments[at]!
+    let { endOffset } = segment
+    if (segment.epochs.length === 0 && segment.startOffset < logEndOffset) return Math.min(endOffset, logEndOffset)
+    for (const { epoch, startOffset } of segment.epochs.toReversed()) {
+      const next = firstIndex((index) => own[index]!.epoch > epoch, { to: own.length })
+      const ownEndOffset = own[next]?.startOffset ?? logEndOffset
+      const isKnown = next === 0 || own[next - 1]!.epoch === epoch
+      if (isKnown && ownEndOffset > startOffset) return Math.min(endOffset, ownEndOffset)
+      endOffset = startOffset
+    }
+  }
+  return segments[0]?.startOffset ?? 0
+}
+
+/** The segments without the records from the offset on. */
+export function segmentsBelow(segments: readonly RemoteSegment[], offset: number): readonly RemoteSegment[] {
+  const at = firstThat(segments, ({ endOffset }) => endOffset > offset)
   if (at === segments.length) return segments
-  const cut = cutTo(segments[at]!, sharedEnd(segments[at]!, own))
+  const cut = cutTo(segments[at]!, offset)
   return [...segments.slice(0, at), ...(cut === null ? [] : [cut])]
+}
+
+/** How far the segments have all offsets from `offset` on; `offset` if they do not have that one. */
+export function coveredEndOffset(segments: readonly RemoteSegment[], offset: number): number {
+  let endOffset = offset
+  for (let at = firstThat(segments, (one) => one.endOffset > offset); at < segments.length; at++) {
+    if (segments[at]!.startOffset > endOffset) break
+    endOffset = segments[at]!.endOffset
+  }
+  return endOffset
 }
 
 /** Of segments that a condition divides in two parts: where the second one begins, for which it holds. There may be tens of thousands. */
 function firstThat(segments: readonly RemoteSegment[], holds: (segment: RemoteSegment) => boolean): number {
   return firstIndex((index) => holds(segments[index]!), { to: segments.length })
-}
-
-/** How far the leader has the same records, by their epochs. */
-function sharedEnd(segment: RemoteSegment, { epochs: own, logEndOffset }: Lineage): number {
-  for (const [index, { epoch, startOffset }] of segment.epochs.entries()) {
-    const endOffset = segment.epochs[index + 1]?.startOffset ?? segment.endOffset
-    const known = own.findIndex((one) => one.epoch >= epoch)
-    const isKnown = own[known]?.epoch === epoch
-    // Nothing is known of epochs before the first one. A later one that is not known has records that the leader does not have.
-    if (!isKnown && known !== 0 && own.length > 0) return startOffset
-    const ownEnd = own[isKnown ? known + 1 : 0]?.startOffset ?? logEndOffset
-    if (ownEnd < endOffset) return Math.max(startOffset, ownEnd)
-  }
-  return segment.endOffset
 }
 
 function cutTo(segment: RemoteSegment, endOffset: number): RemoteSegment | null {
@@ -84,9 +98,7 @@ export function segmentsFrom(segments: readonly RemoteSegment[], offset: number)
   const at = firstThat(segments, ({ endOffset }) => endOffset > offset)
   const segment = segments[at]
   if (segment === undefined || segment.startOffset >= offset) return at === 0 ? segments : segments.slice(at)
-  const first = segment.epochs.findLast(({ startOffset }) => startOffset <= offset)
-  const later = segment.epochs.filter(({ startOffset }) => startOffset > offset)
-  const epochs = first === undefined ? later : [{ ...first, startOffset: offset }, ...later]
+  const epochs = epochsBetween(segment.epochs, { startOffset: offset, endOffset: segment.endOffset })
   return [{ ...segment, startOffset: offset, epochs }, ...segments.slice(at + 1)]
 }
 
@@ -101,23 +113,12 @@ export function epochsBelow(segments: readonly RemoteSegment[], offset: number):
   return all.filter(({ epoch }, at) => epoch !== all[at - 1]?.epoch)
 }
 
-/** `<first offset>-<leader epoch>-<random>.<kind>`. Chapters belong to the manifest. */
-export function objectName({
-  firstOffset,
-  leaderEpoch,
-  random,
-  kind,
-}: {
-  readonly firstOffset: number
-  readonly leaderEpoch: number
-  readonly random: string
-  readonly kind: 'segment' | 'chapter'
-}): string {
-  return `${String(firstOffset).padStart(20, '0')}-${leaderEpoch}-${random}.${kind}`
-}
-
-/** The leader epoch in which the object was made; null if the name is not that of a segment or chapter. */
-export function epochInName(name: string): number | null {
-  const [, epoch] = /^\d{20}-(\d+)-[\w-]+\.(?:segment|chapter)$/.exec(name) ?? []
-  return epoch === undefined ? null : Number(epoch)
+/** The epochs of the records in the range. */
+export function epochsBetween(
+  epochs: readonly EpochStart[],
+  { startOffset, endOffset }: Pick<RemoteSegment, 'startOffset' | 'endOffset'>,
+): EpochStart[] {
+  const first = epochs.findLast((one) => one.startOffset <= startOffset)
+  const later = epochs.filter((one) => one.startOffset > startOffset && one.startOffset < endOffset)
+  return first === undefined ? later : [{ epoch: first.epoch, startOffset }, ...later]
 }

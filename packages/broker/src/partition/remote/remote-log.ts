@@ -4,6 +4,7 @@
  *
  * What is there stands in the manifest (log/remote/manifest.ts). Each replica reads it when it needs it. It counts only if the current
  * leader has written it, or has taken it over: what an earlier leader has copied may differ from the records of this one.
+ * Each writer has a leader epoch of its own, so the manifest's epoch fences all earlier ones.
  */
 import { assert } from '@ottla/base/assert.ts'
 import { Counter } from '@ottla/base/counters.ts'
@@ -12,13 +13,23 @@ import { randomUuid } from '@ottla/base/random.ts'
 import type { Log, ReadLease, ReadRequest, TimestampOffset } from '../../log/log.ts'
 import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
 import { EMPTY_LEASE } from '../../log/read-lease.ts'
-import { type Chapter, type Manifest, ManifestError } from '../../log/remote/manifest.ts'
-import { ManifestObjects, type StoredManifest } from '../../log/remote/manifest-objects.ts'
-import { epochsBelow, type RemoteSegment, segmentFrom, sharedSegments } from '../../log/remote/remote-segments.ts'
+import { type Chapter, MANIFEST_NAME, ManifestError } from '../../log/remote/manifest.ts'
+import { ManifestObjects, MissingChapterError, type StoredManifest } from '../../log/remote/manifest-objects.ts'
+import {
+  coveredEndOffset,
+  epochsBelow,
+  type RemoteSegment,
+  segmentFrom,
+  segmentsBelow,
+  segmentsFrom,
+} from '../../log/remote/remote-segments.ts'
 import { type OpenedSegment, producersOf } from '../../log/remote/segment-object.ts'
 import { readSegment } from '../../log/segment/segment-read.ts'
 import { findTimestamp, largestTimestampIn } from '../../log/segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
+import { LogComparison } from './log-comparison.ts'
+import { ManifestRepair } from './manifest-repair.ts'
+import { type NamedObject, Quarantine } from './quarantine.ts'
 import { inTime, type RemoteParts } from './remote-parts.ts'
 import type { History, RemoteFigures, RemoteRecords, TieredPartition } from './remote-records.ts'
 
@@ -26,12 +37,27 @@ import type { History, RemoteFigures, RemoteRecords, TieredPartition } from './r
 const FOLLOWER_AGE_MS_MAX = 5000
 const WRITE_ATTEMPTS_MAX = 3
 /** Between two log lines about one partition. */
-const TOLD_INTERVAL_MS = 60_000
+const LOG_INTERVAL_MS = 60_000
 
 const FULL =
   'The object store has no room: old segments of a partition stay on the disks of the brokers. Make room there, or lower retention.ms; then copying goes on by itself'
 const UNUSABLE =
   'Records of a partition in the object store cannot be used now: trying again. If this lasts, look at the store and its settings'
+
+const GAP =
+  'Records of a partition are in neither tier: consumers stop there, and nothing more is uploaded. Check "object.store", and restore the objects or the manifest. If they are lost, delete the records below endOffset'
+const DISPLACED =
+  'Another leader has taken over the manifest of a partition that this broker had found in use. If this cluster is a copy of one that still runs, stop it: they must not share "object.store"'
+
+class GapError extends RemoteLogError {}
+
+/** What a leader finds in the object store. */
+interface Found {
+  /** Null if there is no manifest. */
+  readonly stored: StoredManifest | null
+  /** False if the manifest or one of its chapters is missing. */
+  readonly isWhole: boolean
+}
 
 /** The manifest as this replica knows it. */
 interface View {
@@ -57,7 +83,20 @@ export class RemoteLog implements RemoteRecords {
     deletions: new Counter(),
     failedDeletions: new Counter(),
   }
+  readonly comparison: LogComparison
+  readonly quarantine: Quarantine
   readonly #manifests: ManifestObjects
+  readonly #repair: ManifestRepair
+  /** Begins the `write` of each manifest that this object has written. */
+  readonly #writerId: string
+  /** The last leader epoch in which it has written one. */
+  #writtenEpoch = -1
+  /** It has found a manifest that its metadata cannot explain: this cluster was restored, or is a copy. */
+  #isLatecomer = false
+  #isClosed = false
+  #missingOffsets = 0
+  /** The partition was made to begin here because nothing was found below, not because of a deletion. */
+  #assumedStartOffset = 0
   #view: View | null = null
   /** What a leader has found that could not write the manifest. It says enough for readers. */
   #unwritten: View | null = null
@@ -66,7 +105,7 @@ export class RemoteLog implements RemoteRecords {
   #loading: { readonly leaderEpoch: number; readonly view: Promise<View> } | null = null
   /** Where it was necessary to read them. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
-  #toldMs = Number.NEGATIVE_INFINITY
+  readonly #loggedMs = { warn: Number.NEGATIVE_INFINITY, error: Number.NEGATIVE_INFINITY }
   #counted: { readonly segments: readonly RemoteSegment[]; readonly bytes: number } = { segments: [], bytes: 0 }
 
   readonly #readOwn: Log['read']
@@ -76,7 +115,15 @@ export class RemoteLog implements RemoteRecords {
     this.partition = partition
     this.parts = parts
     this.#manifests = new ManifestObjects({ ...parts, keyOf: (name) => this.keyOf(name) })
+    this.#repair = new ManifestRepair(this, this.#manifests)
     this.#readOwn = readOwn
+    this.#writerId = randomUuid(parts.random)
+    this.comparison = new LogComparison(partition, parts)
+    this.quarantine = new Quarantine(partition, parts)
+  }
+
+  close(): void {
+    this.#isClosed = true
   }
 
   /** What this replica knows now, without asking. Null if it knows nothing that holds in this leader epoch. */
@@ -117,6 +164,9 @@ export class RemoteLog implements RemoteRecords {
       waitingBytes: waiting.reduce((sum, { bytes }) => sum + bytes, 0),
       waitingSegments: waiting.length,
       waitingForRoom: isLeader && hasFailed(this.trouble, 'full') ? 1 : 0,
+      quarantinedObjects: this.quarantine.size.objects,
+      quarantinedBytes: this.quarantine.size.bytes,
+      missingOffsets: isLeader ? this.#missingOffsets : 0,
     }
   }
 
@@ -165,121 +215,181 @@ export class RemoteLog implements RemoteRecords {
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(`The leader of "${this.#name}" has not taken over the records in the object store yet`)
     }
-    return this.#keep(stored, leaderEpoch)
+    const segments = stored?.manifest.segments ?? []
+    const view = this.#viewOf(stored, { segments, leaderEpoch })
+    if (this.partition.leaderEpoch !== leaderEpoch) return view
+    this.comparison.follow(segments)
+    this.#view = view
+    return view
+  }
+
+  #viewOf(stored: StoredManifest | null, own: Pick<View, 'segments' | 'leaderEpoch'>): View {
+    const readMs = this.parts.clock.monotonicMs()
+    return { ...own, chapters: stored?.manifest.chapters ?? [], version: stored?.version ?? null, readMs }
   }
 
   /** The new leader writes its epoch into the manifest, which ends all writes of earlier ones. */
   async #takeOver(leaderEpoch: number): Promise<View> {
-    const found = await this.#get()
-    // An empty log has lost what its replica knew, or an unclean election has cut it off.
-    const knowsStart = this.partition.knownStartOffset !== null && this.partition.log.logEndOffset > 0
-    const stored = found === null || knowsStart ? found : await this.#withoutExpired(found)
-    this.assertLeads(leaderEpoch)
-    if (stored !== null && stored.manifest.leaderEpoch > leaderEpoch) {
-      // Or the metadata were restored from a backup, and count the epochs again: the controller decides.
-      this.partition.needsEpochAbove(stored.manifest.leaderEpoch)
-      throw this.#replaced()
-    }
-    const { log } = this.partition
-    if (stored !== null && stored.manifest.segments.length > 0 && log.logEndOffset === 0) {
-      await this.#restore(stored.manifest.segments)
-      this.assertLeads(leaderEpoch)
-    }
-    const view = this.#keep(stored, leaderEpoch)
-    const { segments } = view
-    if (stored !== null) this.#probeTakeover(stored, view)
-    // Also if the store takes no writes now: retention goes on from there. An earlier leader may have deleted records that the local log
-    // still has: then the partition starts there only until local retention removes them.
-    this.partition.remoteStartsAt(segments[0]?.startOffset ?? log.logStartOffset)
-    const isOwn = stored?.manifest.leaderEpoch === leaderEpoch && segments === stored.manifest.segments
+    this.comparison.attempt()
+    const view = await this.#reconcile(await this.#find(), leaderEpoch)
     try {
-      if (stored !== null && !isOwn) await this.update((all) => all)
+      if (view.version !== null || view.segments.length > 0) await this.update((all) => all)
     } catch (error) {
-      // The next call begins again.
-      this.#view = null
-      if (isRefused(error)) this.#unwritten = view
+      this.#suspend(view, error)
       throw error
     }
+    this.assertLeads(leaderEpoch)
     this.#unwritten = null
+    this.comparison.tookOver()
     return this.#view!
   }
 
-  #probeTakeover({ manifest }: StoredManifest, { segments }: View): void {
-    this.parts.probes?.reach(segments === manifest.segments ? 'manifest.takeover' : 'manifest.truncated')
+  /** The next call takes over again. If the obstacle will last, readers use the view meanwhile. */
+  #suspend(view: View, error: unknown): void {
+    if (view.leaderEpoch !== this.partition.leaderEpoch) return
+    this.#view = null
+    if (isRefused(error) || error instanceof GapError) this.#unwritten = view
+  }
+
+  async #find(): Promise<Found> {
+    try {
+      const stored = await this.#get()
+      return { stored, isWhole: stored !== null }
+    } catch (error) {
+      if (!(error instanceof MissingChapterError)) throw error
+      return { stored: error.rest, isWhole: false }
+    }
+  }
+
+  /** Makes the log and the list of segments fit together, from the start of the partition on. The caller writes the list. */
+  async #reconcile({ stored, isWhole }: Found, leaderEpoch: number): Promise<View> {
+    const { partition } = this
+    const { log } = partition
+    let listed = stored?.manifest.segments ?? []
+    // A log that is older than the manifest does not know the current start either.
+    const knowsStart = partition.knownStartOffset !== null && log.logEndOffset >= (listed.at(-1)?.endOffset ?? 0)
+    if (!knowsStart) listed = await this.#repair.withoutExpired(listed)
+    this.assertLeads(leaderEpoch)
+    const comparison = this.comparison.compare(listed)
+    if (stored !== null) this.#assertLatest(stored, leaderEpoch)
+    if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
+      // The epochs in a missing chapter are known nowhere else.
+      if (!isWhole) throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a chapter is missing`)
+      await this.#restartAfter(listed, leaderEpoch)
+    }
+    const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
+    const startOffset = stored?.manifest.startOffset ?? 0
+    let segments = await this.#repair.withRecovered(isWhole ? shared : [], {
+      startOffset,
+      others: isWhole ? [] : shared,
+    })
+    this.assertLeads(leaderEpoch)
+    if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, listed)
+    const view = this.#viewOf(stored, { segments, leaderEpoch })
+    // Also if the store takes no writes now: retention goes on from there. An earlier leader may have deleted records that the local log
+    // still has: then the partition starts there only until local retention removes them.
+    if (segments.length > 0) partition.remoteStartsAt(segments[0]!.startOffset)
+    else if (isWhole || partition.knownStartOffset === null) this.#startWithLog(startOffset)
+    try {
+      this.#assertNoGap(segments)
+      const removed = comparison.kind === 'conflict' ? segmentsFrom(listed, comparison.offset) : []
+      await this.#repair.quarantineRemoved(removed, { kept: segments, leaderEpoch })
+    } catch (error) {
+      this.#suspend(view, error)
+      throw error
+    }
+    this.assertLeads(leaderEpoch)
+    if (stored !== null) this.parts.probes?.reach('manifest.takeover')
+    this.#view = view
+    return view
   }
 
   /**
-   * A full store loses expired segments before their manifest can say so. The replicas know by the start of the partition, but this one does
-   * not know that any more.
+   * Another writer with this epoch or a later one is a later leader, or the metadata count the epochs again after a restore. The controller
+   * knows which, and raises the epoch of a broker that leads. So a cluster takes its manifest back from a copy, and the copy yields.
    */
-  async #withoutExpired({ manifest, version }: StoredManifest): Promise<StoredManifest> {
-    const { segments } = manifest
-    let low = 0
-    let high = segments.length
-    while (low < high) {
-      const middle = low === 0 ? 0 : (low + high) >>> 1
-      if (await this.#isThere(segments[middle]!)) high = middle
-      else low = middle + 1
-    }
-    return low === 0 ? { manifest, version } : { manifest: { ...manifest, segments: segments.slice(low) }, version }
+  #assertLatest({ manifest }: StoredManifest, leaderEpoch: number): void {
+    if (manifest.leaderEpoch < leaderEpoch || manifest.write.startsWith(this.#writerId)) return
+    if (this.#writtenEpoch < 0 && manifest.segments.length > 0) this.#isLatecomer = true
+    if (this.#isLatecomer && this.#writtenEpoch === leaderEpoch) this.#report('error', DISPLACED, {})
+    else this.partition.needsEpochAbove(manifest.leaderEpoch)
+    throw new RemoteLogError(`Another broker leads "${this.#name}"`)
   }
 
-  async #isThere({ name }: RemoteSegment): Promise<boolean> {
-    try {
-      await this.parts.store.get(this.keyOf(name), { position: 0, bytesMax: 1 })
-      return true
-    } catch (error) {
-      if (hasFailed(error, 'absent')) return false
-      throw error
-    }
+  /** The object store has nothing that fits. `recorded`: the start that the manifest has. */
+  #startWithLog(recorded: number): void {
+    const { log, knownStartOffset } = this.partition
+    if (log.logStartOffset > Math.max(recorded, knownStartOffset ?? 0)) this.#assumedStartOffset = log.logStartOffset
+    this.partition.remoteStartsAt(log.logStartOffset)
   }
 
-  /** To begin anew in another place would hide these records for good. */
-  #missing(): RemoteLogError {
+  /** Whether retention or DeleteRecords has passed this offset for certain. */
+  isDeletedBelow(endOffset: number): boolean {
+    return endOffset <= this.partition.logStartOffset && endOffset > this.#assumedStartOffset
+  }
+
+  /** A manifest that continued after a gap would hide it, so the leader writes none. */
+  #assertNoGap(segments: readonly RemoteSegment[]): void {
     const { log, logStartOffset } = this.partition
-    const range = `${logStartOffset} to ${log.logStartOffset}`
-    const problem = new RemoteLogError(
-      `The object store has no manifest of "${this.#name}", whose records from ${range} were there: look at "object.store". If they are lost, delete the records below ${log.logStartOffset}`,
+    const firstOffset = Math.max(segments.at(-1)?.endOffset ?? 0, logStartOffset)
+    this.#missingOffsets = Math.max(0, log.logStartOffset - firstOffset)
+    if (this.#missingOffsets > 0) throw this.#gap({ firstOffset, endOffset: log.logStartOffset })
+  }
+
+  #gap(range: { readonly firstOffset: number; readonly endOffset: number }): RemoteLogError {
+    const { firstOffset, endOffset } = range
+    this.#report('error', GAP, range)
+    return new GapError(
+      `The object store has no manifest of "${this.#name}" that lists the offsets from ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
     )
-    this.tell(problem)
-    return problem
   }
 
-  #replaced(): RemoteLogError {
-    return new RemoteLogError(`Another broker leads "${this.#name}"`)
+  /** The objects of the partition, a page at a time. */
+  async *list(): AsyncGenerator<readonly NamedObject[]> {
+    const { prefix } = this
+    for (let after = prefix; ; ) {
+      const page = await this.parts.store.list(prefix, { after })
+      if (page.length === 0) return
+      yield page.map(({ key, size }) => ({ key: key.slice(prefix.length), size }))
+      after = page.at(-1)!.key
+    }
   }
 
-  /** The disk was lost, and the object store has the rest: it must not count as what the new log contradicts. */
-  async #restore(segments: readonly RemoteSegment[]): Promise<void> {
-    const last = segments.at(-1)!
-    const { topicName: topic, index: partition } = this.partition
-    const fields = { topic, partition, logEndOffset: last.endOffset }
-    this.parts.logger.warn('The log of a partition is empty: it goes on behind the records in the object store', fields)
-    this.parts.probes?.reach('remote.log-restored-from-bucket')
-    await this.partition.beginBehind(await this.#historyAt(segments, last))
+  /** For the leader: rewrites the manifest if it was deleted or replaced. Rejects as `update`. */
+  async verify(leaderEpoch: number): Promise<void> {
+    const { stored, isWhole } = await this.#find()
+    this.assertLeads(leaderEpoch)
+    const isIntact = stored === null ? this.#view?.version === null : isWhole && stored.version === this.#view?.version
+    if (!isIntact) await this.update((all) => all)
+  }
+
+  /** The log has references to objects that are gone. An outdated manifest may lack their merged copies, so the leader looks for them. */
+  recoverMerged(): void {
+    this.#repair.neededEndOffset = this.partition.log.logEndOffset
+    this.#view = null
+  }
+
+  /** The object store has committed records that the log lacks. No record is appended meanwhile. */
+  async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {
+    const { partition, parts } = this
+    const history = await this.#historyAt(segments, segments.at(-1)!)
+    this.assertLeads(leaderEpoch)
+    if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
+      throw new RemoteLogError(`Cannot restart the log of "${this.#name}" yet: producers wait for its records`)
+    }
+    parts.logger.warn(
+      'The object store has newer records than the log of a partition, as after a restore or the loss of a disk: the log continues after them. Records that were not uploaded are lost',
+      { ...this.#place, localEndOffset: partition.log.logEndOffset, logEndOffset: history.startOffset },
+    )
+    parts.probes?.reach('remote.log-restored-from-bucket')
+    await partition.beginBehind(history)
+    this.assertLeads(leaderEpoch)
+    this.comparison.compare(segments)
   }
 
   async #historyAt(segments: readonly RemoteSegment[], last: RemoteSegment): Promise<History> {
     const producers = await producersOf(this.parts.chunks, this.keyOf(last.name), last)
     return { startOffset: last.endOffset, epochs: epochsBelow(segments, last.endOffset), producers }
-  }
-
-  #shared({ segments }: Manifest): readonly RemoteSegment[] {
-    const { log } = this.partition
-    return sharedSegments(segments, { epochs: log.leaderEpochs.entries, logEndOffset: log.logEndOffset })
-  }
-
-  #keep(stored: StoredManifest | null, leaderEpoch: number): View {
-    const { isLeader, log, logStartOffset } = this.partition
-    if (stored === null && isLeader && logStartOffset < log.logStartOffset) {
-      this.#view = null
-      throw this.#missing()
-    }
-    const segments = stored === null ? [] : isLeader ? this.#shared(stored.manifest) : stored.manifest.segments
-    const readMs = this.parts.clock.monotonicMs()
-    const chapters = stored?.manifest.chapters ?? []
-    this.#view = { segments, chapters, version: stored?.version ?? null, leaderEpoch, readMs }
-    return this.#view
   }
 
   /**
@@ -290,40 +400,51 @@ export class RemoteLog implements RemoteRecords {
     for (let attempt = 1; ; attempt++) {
       const view = this.#view
       assert(view !== null, 'A manifest was read before it is changed')
-      this.assertLeads(view.leaderEpoch)
-      const write = randomUuid(this.parts.random)
       const { leaderEpoch, chapters } = view
-      const manifest = { write, leaderEpoch, chapters, segments: change(view.segments) }
+      this.assertLeads(leaderEpoch)
+      const write = `${this.#writerId}.${randomUuid(this.parts.random)}`
+      const startOffset = this.partition.logStartOffset
+      const manifest = { write, leaderEpoch, startOffset, chapters, segments: change(view.segments) }
       const condition = view.version === null ? { onlyIfAbsent: true } : { ifMatch: view.version }
       try {
-        const written = await this.#manifests.write(manifest, condition)
-        this.assertLeads(leaderEpoch)
-        this.#view = { ...view, ...written.manifest, version: written.version }
-        this.parts.probes?.reach('manifest.written')
-        return
+        return this.#written(await this.#manifests.write(manifest, condition))
       } catch (error) {
         if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
         this.parts.probes?.reach('manifest.write-failed')
-        const stored = await this.#get()
-        if (stored !== null && stored.manifest.leaderEpoch > view.leaderEpoch) throw this.#replaced()
-        this.assertLeads(view.leaderEpoch)
-        this.#keep(stored, view.leaderEpoch)
-        if (stored?.manifest.write === write) return
+        const found = await this.#find()
+        const { stored } = found
+        if (found.isWhole && stored?.manifest.write === write) return this.#written(stored)
+        if ((stored?.version ?? null) !== view.version) await this.#reconcile(found, leaderEpoch)
         if (attempt === WRITE_ATTEMPTS_MAX) throw error
       }
     }
   }
 
-  assertLeads(leaderEpoch: number): void {
+  #written(stored: StoredManifest): void {
+    const { segments, leaderEpoch } = stored.manifest
+    this.assertLeads(leaderEpoch)
+    this.#view = this.#viewOf(stored, { segments, leaderEpoch })
+    this.#writtenEpoch = leaderEpoch
+    this.#repair.neededEndOffset = 0
+    this.parts.probes?.reach('manifest.written')
+  }
+
+  leads(leaderEpoch: number): boolean {
     const { partition } = this
     // While the log is being truncated, nobody knows what it shares with the object store.
-    if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || !partition.log.isUsable) {
-      throw new RemoteLogError(`This broker does not lead "${this.#name}" any more`)
-    }
+    return !this.#isClosed && partition.isLeader && partition.leaderEpoch === leaderEpoch && partition.log.isUsable
+  }
+
+  assertLeads(leaderEpoch: number): void {
+    if (!this.leads(leaderEpoch)) throw new RemoteLogError(`This broker does not lead "${this.#name}" any more`)
   }
 
   #get(): Promise<StoredManifest | null> {
     return this.#manifests.read(this.#view?.chapters ?? [])
+  }
+
+  get #place(): { readonly topic: string; readonly partition: number } {
+    return { topic: this.partition.topicName, partition: this.partition.index }
   }
 
   get #name(): string {
@@ -365,11 +486,10 @@ export class RemoteLog implements RemoteRecords {
     for (let { offset } = request; ; ) {
       const ownStart = Math.max(copiedEnd, log.logStartOffset)
       const segment = offset < ownStart ? await this.#segmentFrom(offset) : undefined
-      // A gap, as in a log; or the rest is here.
-      if (segment === undefined || segment.startOffset >= ownStart) {
-        return await this.#readOwn({ ...request, offset: Math.max(offset, ownStart) })
-      }
-      const from = Math.max(offset, segment.startOffset)
+      const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
+      // Only a deletion explains offsets that no tier has.
+      if (from > Math.max(offset, this.partition.logStartOffset)) throw this.#notListed({ offset, from })
+      if (segment === undefined || from >= ownStart) return await this.#readOwn({ ...request, offset: from })
       const maxOffset = Math.min(request.maxOffset, segment.endOffset)
       if (from >= request.maxOffset) return EMPTY_LEASE
       const opened = await this.#open(segment)
@@ -378,6 +498,13 @@ export class RemoteLog implements RemoteRecords {
       if (!isPast) return lease
       offset = segment.endOffset
     }
+  }
+
+  /** A follower may not have heard of a deletion yet, so only the leader reports a gap. */
+  #notListed({ offset, from }: { readonly offset: number; readonly from: number }): RemoteLogError {
+    if (this.partition.isLeader) return this.#gap({ firstOffset: offset, endOffset: from })
+    this.#view = null
+    return new RemoteLogError(`The manifest of "${this.#name}" does not list offset ${offset}`)
   }
 
   /** The first segment with records from `offset` on. A follower may have to look again, as the leader goes on copying. */
@@ -396,7 +523,7 @@ export class RemoteLog implements RemoteRecords {
       return await this.segments(options)
     } catch (error) {
       const found = this.#unwrittenNow
-      if (found === null || !isRefused(error)) throw error
+      if (found === null || !(isRefused(error) || error instanceof GapError)) throw error
       return found.segments
     }
   }
@@ -426,12 +553,16 @@ export class RemoteLog implements RemoteRecords {
   }
 
   tell(error: Error): void {
+    this.#report('warn', hasFailed(error, 'full') ? FULL : UNUSABLE, { error })
+  }
+
+  /** An error is not hidden by an earlier warning. */
+  #report(level: 'warn' | 'error', message: string, fields: { readonly [name: string]: unknown }): void {
     const { clock, logger, store } = this.parts
     const nowMs = clock.monotonicMs()
-    if (store.isEnding || nowMs - this.#toldMs < TOLD_INTERVAL_MS) return
-    this.#toldMs = nowMs
-    const { topicName: topic, index: partition } = this.partition
-    logger.warn(hasFailed(error, 'full') ? FULL : UNUSABLE, { topic, partition, error })
+    if (store.isEnding || nowMs - this.#loggedMs[level] < LOG_INTERVAL_MS) return
+    this.#loggedMs[level] = nowMs
+    logger[level](message, { ...this.#place, ...fields })
   }
 
   /** Records that were read at once may be in several objects, or in the log: batches that compaction has emptied are passed over. */
@@ -511,7 +642,9 @@ export class RemoteLog implements RemoteRecords {
     return this.#told(async () => {
       const ageMsMax = this.parts.probes?.knob('remote.follower-manifest-age-ms') ?? FOLLOWER_AGE_MS_MAX
       const segments = await this.segments({ ageMsMax })
-      return segments.at(-1)?.endOffset ?? this.partition.logStartOffset
+      const { log, logStartOffset, knownStartOffset } = this.partition
+      const covered = coveredEndOffset(segments, Math.max(log.logStartOffset, knownStartOffset ?? 0))
+      return Math.min(covered, segments.at(-1)?.endOffset ?? logStartOffset)
     })
   }
 

@@ -44,6 +44,8 @@ export interface RemoteParts extends WithProbes {
   readonly fetchQuota: ReplicationQuota
   /** `remote.fetch.max.wait.ms` */
   readonly fetchWaitMs: () => number
+  /** Schedules the next run of the partition's writer at once. */
+  readonly runSoon: (partition: TieredPartition) => void
   /** Moves the start of the partition, durably. */
   readonly advanceLogStart: (partition: TieredPartition, offset: number) => Promise<void>
 }

@@ -49,7 +49,9 @@ export interface TieredPartition {
   readFailed(error: Error): void
   /** The object store knows this leader epoch already. If this broker leads, the controller raises the epoch of the partition above it. */
   needsEpochAbove(epoch: number): void
-  /** For a leader whose log is lost: the log begins behind all that the object store has. */
+  /** Null while another broker leads. */
+  readonly leaderRole: { readonly producersWaiting: number } | null
+  /** For a leader whose log is older than the object store: the log restarts after all that the store has. No producer may wait. */
   beginBehind(history: History): Promise<void>
 }
 
@@ -76,6 +78,23 @@ export interface RemoteFigures {
   readonly waitingSegments: number
   /** 1 if the object store was full when this partition was last copied. */
   readonly waitingForRoom: number
+  /** See quarantine.ts. */
+  readonly quarantinedObjects: number
+  readonly quarantinedBytes: number
+  /** Offsets of the partition that neither the manifest nor the leader's log has. */
+  readonly missingOffsets: number
+}
+
+/** Whether the log may be older than the object store: see log-comparison.ts. */
+export interface LogDoubt {
+  /** For the leader. */
+  blocksAppends(): boolean
+  /** The log may lack committed records. */
+  doubt(): void
+  /** This replica has become the leader, or its log was truncated after that. */
+  elected(): void
+  /** This replica leads in a new epoch. If producers would have to wait, it reads the manifest before they come. */
+  compareSoon(): void
 }
 
 /** All calls reject with RemoteLogError while the object store, or the leader, does not say what is there. */
@@ -85,6 +104,9 @@ export interface RemoteRecords {
   readonly trouble: Error | null
   /** Whether this replica knows what the object store has in this leader epoch. */
   readonly isKnown: boolean
+  readonly comparison: LogDoubt
+  /** Tiering was enabled or disabled: work in flight changes nothing from now on. */
+  close(): void
   /** As `Log.read`, from an offset below the start of the log. LATE_LEASE: the object store needs longer. */
   read(request: ReadRequest): Promise<ReadLease>
   /** As `Log.abortedTransactions`, for records that were read here. */
@@ -93,7 +115,7 @@ export interface RemoteRecords {
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
   /** As `Log.maxTimestampOffset`, of the records below the start of the log. */
   maxTimestampOffset(): Promise<TimestampOffset | null>
-  /** All records of the partition below this offset are in the object store. */
+  /** All records of the local log below this offset are in the object store. */
   copiedEndOffset(): Promise<number>
   /** What a log that begins at about this offset has to know; null if the object store has nothing below it. */
   historyBelow(offset: number): Promise<History | null>

@@ -48,7 +48,6 @@ interface Work {
   readonly partition: TieredPartition
   readonly remote: RemoteLog
   readonly writer: RemoteWriter
-  isRunning: boolean
   /** When the next run is due. */
   dueMs: number
   /** In which the last run began. */
@@ -62,6 +61,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #works = new WeakMap<TieredPartition, Work>()
   /** What is due and has not begun, in order. */
   readonly #due = new Set<Work>()
+  /** Those with a run in flight, perhaps of a writer that was closed: its successor waits for it. */
+  readonly #busy = new Set<TieredPartition>()
   readonly #running = new Set<Promise<void>>()
   /** Partitions whose work is under way. */
   readonly working = new Gauge()
@@ -101,6 +102,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       copyQuota: new ReplicationQuota(),
       fetchQuota: new ReplicationQuota(),
       advanceLogStart: async ({ topicId, index }, offset) => void (await options.deleteRecords(topicId, index, offset)),
+      runSoon: (partition) => this.#track(this.#runSoon(partition)),
       mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),
       fetchWaitMs: () => config().int('remote.fetch.max.wait.ms'),
     }
@@ -113,7 +115,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
       : null
     const writer = new RemoteWriter(remote)
-    const neverRan = { isRunning: false, dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1 }
+    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1 }
     this.#works.set(partition, { partition, remote, writer, ...neverRan })
     return { remote, diskless }
   }
@@ -149,7 +151,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const nowMs = clock.monotonicMs()
     for (const partition of partitions()) {
       const work = this.#works.get(partition)
-      if (work === undefined || work.isRunning) continue
+      if (work === undefined || this.#busy.has(partition)) continue
       if (!partition.isLeader) {
         work.writer.rollInTime()
         continue
@@ -160,6 +162,16 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#track(this.#shared.sweepIfDue())
     const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
     if (isController() && !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs) this.#track(this.#sweep())
+  }
+
+  async #runSoon(partition: TieredPartition): Promise<void> {
+    // The broker is in the middle of applying an image.
+    await Promise.resolve()
+    const work = this.#works.get(partition)
+    if (work === undefined || this.#busy.has(partition)) return
+    this.#configure()
+    this.#due.add(work)
+    this.#beginNext()
   }
 
   #configure(): void {
@@ -189,7 +201,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   #begin(work: Work): void {
     const { partition } = work
-    work.isRunning = true
+    this.#busy.add(partition)
     work.leaderEpoch = partition.leaderEpoch
     this.working.add(1)
     const run = async (): Promise<void> => {
@@ -199,7 +211,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       } catch (error) {
         this.#failed(work, error)
       } finally {
-        work.isRunning = false
+        this.#busy.delete(partition)
         work.dueMs = this.#options.clock.monotonicMs() + waitMs
         this.working.add(-1)
         if (waitMs === 0) this.#due.add(work)

@@ -11,7 +11,7 @@ import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
 import { MANIFEST_NAME } from '../../log/remote/manifest.ts'
 import { ManifestObjects } from '../../log/remote/manifest-objects.ts'
 import { ObjectChunks } from '../../log/remote/object-chunks.ts'
-import { objectName } from '../../log/remote/remote-segments.ts'
+import { objectName } from '../../log/remote/object-names.ts'
 import { TimedStore } from '../../log/remote/timed-store.ts'
 import { DIRECTORY, LogFixture } from '../../log/testing.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -55,6 +55,7 @@ async function leader(
     copyQuota: new ReplicationQuota(),
     fetchQuota: new ReplicationQuota(),
     fetchWaitMs: () => 500,
+    runSoon: () => {},
     advanceLogStart: async () => assert.fail('nothing expires'),
   }
   const partition: TieredPartition = {
@@ -64,6 +65,7 @@ async function leader(
     logStartOffset: 0,
     knownStartOffset: 0,
     lowWatermark: Number.POSITIVE_INFINITY,
+    leaderRole: null,
     remoteStartsAt: () => {},
     readFailed: () => {},
     needsEpochAbove: () => {},
@@ -108,14 +110,28 @@ test('a leader that was replaced changes nothing, whether it has looked before o
   await current.run()
 })
 
-test('what earlier leaders have left over goes with the next term, and objects of later leaders stay', async () => {
+test('what earlier leaders have left over is quarantined for three days, and objects of later leaders stay', async () => {
   const objects = new MemoryObjectStore()
   const [early, later] = [3, 9].map((leaderEpoch) =>
     objectName({ firstOffset: 7, leaderEpoch, random: 'x', kind: 'segment' }),
   )
   for (const name of [early!, later!]) await objects.put(`${PREFIX}${name}`, bytesSource(Buffer.from('x')))
   const current = await leader(objects, { leaderEpoch: 5, segments: 2 })
+  const { fixture, remote } = current
+  for (const hours of [0, 71]) {
+    await fixture.time.run(hours * 3_600_000)
+    await current.run()
+    assert.ok((await namesIn(objects)).includes(early!))
+    assert.deepEqual([remote.figures.quarantinedObjects, remote.figures.quarantinedBytes], [1, 1])
+  }
+  const logged = fixture.logger.lines.filter(({ message }) => message.startsWith('Quarantined'))
+  assert.deepEqual(
+    logged.map(({ fields }) => fields['firstOffset']),
+    [7],
+  )
+  await fixture.time.run(3_600_000)
   await current.run()
+  assert.equal(remote.figures.quarantinedObjects, 0)
   const names = await namesIn(objects)
   assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
 })
@@ -157,21 +173,133 @@ test('a leader with an empty log takes over no segments that were deleted while 
   assert.deepEqual((await manifestIn(objects)).segments, [])
 })
 
-test('if the manifest is gone, no new one hides the records, and nothing else is deleted', async () => {
-  const objects = new MemoryObjectStore()
-  const current = await leader(objects, { leaderEpoch: 1, segments: 3 })
+/** Appends and commits a record, which closes a segment. */
+async function appendOne({ fixture, remote: { partition } }: Awaited<ReturnType<typeof leader>>): Promise<void> {
+  fixture.append(partition.log, { leaderEpoch: 1 })
+  await fixture.finished(partition.log.whenSynced())
+  const { logEndOffset } = partition.log
+  Object.assign(partition, { lastStableOffset: logEndOffset, highWatermark: logEndOffset })
+}
+
+/** A leader with three uploaded segments, which its log no longer has. `older`: the manifest when it listed the first one. */
+async function uploaded(objects: ObjectStore) {
+  const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await current.run()
+  const { content: older } = await objects.get(PREFIX + MANIFEST_NAME, { position: 0, bytesMax: 10_000 })
+  for (let count = 0; count < 2; count++) await appendOne(current)
   await current.run()
   const { log } = current.remote.partition
-  await current.fixture.finished(log.changes.removeOldest(2))
-  await objects.delete([`${PREFIX}${MANIFEST_NAME}`])
+  while (log.logStartOffset < 3) await current.fixture.finished(log.changes.removeOldest(3))
+  return { ...current, older }
+}
+
+for (const damage of ['lost', 'outdated'] as const) {
+  for (const occasion of ['its next upload', 'its periodic check', 'a takeover'] as const) {
+    test(`a leader rebuilds a manifest that is ${damage} at ${occasion}`, async () => {
+      const objects = new MemoryObjectStore()
+      const current = await uploaded(objects)
+      const { segments } = await manifestIn(objects)
+      if (damage === 'lost') await objects.delete([PREFIX + MANIFEST_NAME])
+      else await objects.put(PREFIX + MANIFEST_NAME, bytesSource(current.older))
+      if (occasion === 'its next upload') await appendOne(current)
+      if (occasion === 'its periodic check') await current.fixture.time.run(600_000)
+      if (occasion === 'a takeover') Object.assign(current.remote.partition, { leaderEpoch: 2 })
+      await current.run()
+      assert.deepEqual((await manifestIn(objects)).segments.slice(0, 3), segments)
+    })
+  }
+}
+
+test('a gap is an error for readers and operators, and nothing is deleted or written while it lasts', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run, read, older } = await uploaded(objects)
+  await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
+  await objects.delete([PREFIX + (await namesIn(objects))[1]])
   const names = await namesIn(objects)
-  current.fixture.append(log, { leaderEpoch: 1 })
-  await current.fixture.finished(log.whenSynced())
-  Object.assign(current.remote.partition, { lastStableOffset: 5, highWatermark: 5 })
-  for (let run = 0; run < 2; run++) await assert.rejects(current.run(), /has no manifest of "t-0"/)
-  const left = await namesIn(objects)
-  assert.deepEqual([names.length, names.filter((name) => !left.includes(name))], [3, []])
-  await assert.rejects(current.fixture.finished(current.read(0)), /has no manifest/)
+  Object.assign(remote.partition, { leaderEpoch: 2 })
+  for (const days of [0, 4]) {
+    await fixture.time.run(days * 86_400_000)
+    await assert.rejects(run(), /offsets from 1 to 2/)
+  }
+  assert.deepEqual([await namesIn(objects), remote.figures.missingOffsets], [names, 2])
+  assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 1))
+  ;(await fixture.finished(read(0))).release()
+  await assert.rejects(fixture.finished(read(1)), RemoteLogError)
+  Object.assign(remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
+  await run()
+  assert.deepEqual([await namesIn(objects), remote.figures.missingOffsets], [[MANIFEST_NAME], 0])
+})
+
+test('a segment is uploaded once while only the manifest fails, and the retries back off', async () => {
+  const objects = new MemoryObjectStore()
+  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const put = objects.put.bind(objects)
+  const puts = { segments: 0, manifests: 0 }
+  let isDenied = true
+  objects.put = async (key, source, options) => {
+    const kind = key.endsWith(MANIFEST_NAME) ? 'manifests' : 'segments'
+    puts[kind]++
+    if (kind === 'manifests' && isDenied) throw new ObjectStoreError('Access denied', 'denied')
+    return await put(key, source, options)
+  }
+  for (let count = 0; count < 21; count++) await assert.rejects(run(), { failure: 'denied' })
+  assert.deepEqual(puts, { segments: 1, manifests: 7 })
+  isDenied = false
+  await run()
+  assert.deepEqual([puts.segments, (await manifestIn(objects)).segments.length], [1, 1])
+})
+
+test('uploads that time out although they arrive use one key', async () => {
+  const objects = new MemoryObjectStore()
+  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const put = objects.put.bind(objects)
+  objects.put = async (key, source) => {
+    await put(key, source)
+    throw new ObjectStoreError('No response', 'unavailable')
+  }
+  for (let count = 0; count < 3; count++) await assert.rejects(run(), ObjectStoreError)
+  assert.equal((await namesIn(objects)).length, 1)
+})
+
+test('an upload after DeleteRecords leaves no gap in the manifest', async () => {
+  const objects = new MemoryObjectStore()
+  const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await current.run()
+  for (let count = 0; count < 3; count++) await appendOne(current)
+  Object.assign(current.remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
+  const put = objects.put.bind(objects)
+  const listed: number[][] = []
+  objects.put = async (key, source, options) => {
+    const version = await put(key, source, options)
+    if (key.endsWith(MANIFEST_NAME)) listed.push((await manifestIn(objects)).segments.map((one) => one.startOffset))
+    return version
+  }
+  await current.run()
+  assert.deepEqual([listed[0], (await namesIn(objects)).length], [[3], 2])
+})
+
+test('a cluster takes its manifest back from a copy of itself, and the copy yields', async () => {
+  const objects = new MemoryObjectStore()
+  const original = await leader(objects, { leaderEpoch: 2, segments: 2 })
+  const copy = await leader(objects, { leaderEpoch: 1, segments: 2 })
+  for (const {
+    remote: { partition },
+  } of [original, copy]) {
+    Object.assign(partition, {
+      needsEpochAbove: (epoch: number) => Object.assign(partition, { leaderEpoch: epoch + 1 }),
+    })
+  }
+  await original.run()
+  await assert.rejects(copy.run(), RemoteLogError)
+  await copy.run()
+  await appendOne(original)
+  await assert.rejects(original.run(), RemoteLogError)
+  await original.run()
+  const manifest = await manifestIn(objects)
+  assert.deepEqual([manifest.leaderEpoch, manifest.segments.length], [4, 3])
+  await appendOne(copy)
+  for (let count = 0; count < 2; count++) await assert.rejects(copy.run(), RemoteLogError)
+  assert.deepEqual([await manifestIn(objects), copy.remote.partition.leaderEpoch], [manifest, 3])
 })
 
 test('a reader does not wait for a slow store, and finds the records with its next fetch', async () => {
@@ -222,7 +350,7 @@ test('a copy of an earlier term is not named after another leader may have remov
   answer.resolve()
   await assert.rejects(running, RemoteLogError)
   const names = await namesIn(objects)
-  for (const { name } of (await manifestIn(objects)).segments) assert.ok(names.includes(name), `${name} is there`)
+  assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the copy')
 })
 
 test('what was aborted is known for records of several objects and of the log', async () => {

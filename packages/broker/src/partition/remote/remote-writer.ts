@@ -6,19 +6,21 @@
  * then the manifest that names it. Deletions go the other way: first the start of the partition moves, durably, then the manifest no
  * longer names the object, then it is deleted. So a crash between two steps leaves at most an object that no manifest names.
  *
- * The name of an object has the leader epoch in which it was made. Once the manifest was written in a later epoch, or again in the
- * same one, no earlier writer can name such an object any more. So what is left over goes without waiting.
+ * Only retention, DeleteRecords and disabled tiering delete a segment at once. Any other object that the manifest does not list is
+ * quarantined first (quarantine.ts). Its name has the leader epoch in which it was made, so a later leader's objects are left alone.
  */
 import { assert } from '@ottla/base/assert.ts'
-import { hasFailed, type ObjectEntry, ObjectSourceError } from '@ottla/base/objects/object-store.ts'
+import { hasFailed, ObjectSourceError } from '@ottla/base/objects/object-store.ts'
 import { randomUuid } from '@ottla/base/random.ts'
 import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records/batch.ts'
 import { type MergedSegment, mergeSegment } from '../../log/diskless/merged-segment.ts'
-import { CorruptLogError } from '../../log/log-errors.ts'
-import { epochInName, objectName, type RemoteSegment, segmentsFrom } from '../../log/remote/remote-segments.ts'
-import { copySegment, type SegmentCopy } from '../../log/remote/segment-object.ts'
+import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
+import { parseObjectName, segmentInName, segmentName } from '../../log/remote/object-names.ts'
+import { epochsBetween, type RemoteSegment, segmentsFrom } from '../../log/remote/remote-segments.ts'
+import { copySegment } from '../../log/remote/segment-object.ts'
 import { datedByClosing, decideRetention, type RetainedSegment, type RetentionRules } from '../../log/retention.ts'
 import type { Segment } from '../../log/segment/segment.ts'
+import { type NamedObject, offsetsOf } from './quarantine.ts'
 import type { RemoteLog } from './remote-log.ts'
 
 /** A leader looks for objects that nobody needs when its term begins, after a failure, and each time this has passed. */
@@ -26,6 +28,13 @@ const LEFTOVERS_INTERVAL_MS = 3_600_000
 
 /** Then others have their turn, and retention its own. */
 const COPIES_PER_RUN_MAX = 10
+
+/** How soon a leader that writes nothing notices that its manifest is gone. */
+const VERIFY_INTERVAL_MS = 600_000
+
+/** After so many failed copies in a row, runs are skipped before the next one: 1, 2, 4, and then the maximum. */
+const FAILURES_WITHOUT_BACKOFF = 3
+const SKIPPED_RUNS_MAX = 7
 
 const NEVER = { leaderEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
 
@@ -37,10 +46,25 @@ interface Closed {
   readonly index: number
 }
 
+/** The attempts to copy one segment. They all use one key, so that failures do not fill the object store. */
+interface Upload {
+  readonly leaderEpoch: number
+  readonly truncations: number
+  readonly baseOffset: number
+  readonly random: string
+  /** Set once the object is stored: from then on only the manifest is retried. */
+  stored: RemoteSegment | null
+  failures: number
+  skippedRuns: number
+  error: unknown
+}
+
 export class RemoteWriter {
   readonly #remote: RemoteLog
   /** When and in which leader epoch the last look for leftovers was complete. */
   #cleaned = NEVER
+  #verified = NEVER
+  #upload: Upload | null = null
   /** The active segment of a diskless partition, and since when this broker knows that it has records. */
   #active = { baseOffset: -1, sinceMs: 0 }
   /** The leader epoch in which the object store was emptied for a topic that is no longer tiered. */
@@ -69,8 +93,8 @@ export class RemoteWriter {
     let full: unknown = null
     try {
       await this.#remote.segments()
-      // Tiering may have been disabled meanwhile.
-      if (partition.rules.remote === null) return null
+      await this.#verifyIfDue(leaderEpoch)
+      this.#remote.assertLeads(leaderEpoch)
       this.rollInTime()
       waitMs = await this.#copy(leaderEpoch)
     } catch (error) {
@@ -79,9 +103,9 @@ export class RemoteWriter {
       full = error
     } finally {
       // Also while the store is away: the disk would fill.
-      if (partition.isLeader && partition.leaderEpoch === leaderEpoch) await this.#expire()
+      if (this.#remote.leads(leaderEpoch)) await this.#expire(leaderEpoch)
     }
-    await this.#deleteBelowStart()
+    await this.#deleteBelowStart(leaderEpoch)
     await this.#removeLeftovers(leaderEpoch)
     if (full !== null) throw full
     this.#remote.trouble = null
@@ -104,6 +128,18 @@ export class RemoteWriter {
     }
   }
 
+  async #verifyIfDue(leaderEpoch: number): Promise<void> {
+    const { clock, probes } = this.#remote.parts
+    const nowMs = clock.monotonicMs()
+    const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? VERIFY_INTERVAL_MS
+    // The takeover has just read it.
+    if (this.#verified.leaderEpoch === leaderEpoch) {
+      if (nowMs - this.#verified.atMs < intervalMs) return
+      await this.#remote.verify(leaderEpoch)
+    }
+    this.#verified = { leaderEpoch, atMs: nowMs }
+  }
+
   /** See `run`. */
   async #copy(leaderEpoch: number): Promise<number | null> {
     const { copyQuota, clock, probes } = this.#remote.parts
@@ -119,34 +155,44 @@ export class RemoteWriter {
     return 0
   }
 
+  #uploadOf({ baseOffset }: Closed, leaderEpoch: number): Upload {
+    const { partition, parts } = this.#remote
+    if (this.#upload !== null && this.#isPending(this.#upload)) return this.#upload
+    if (this.#upload !== null) this.#cleaned = NEVER
+    const { truncations } = partition.log
+    const untried = { stored: null, failures: 0, skippedRuns: 0, error: null }
+    this.#upload = { leaderEpoch, truncations, baseOffset, random: randomUuid(parts.random), ...untried }
+    return this.#upload
+  }
+
+  /** Whether the next copy is a retry of this one. */
+  #isPending({ leaderEpoch, truncations, baseOffset }: Upload): boolean {
+    const { partition } = this.#remote
+    const isSameLog = partition.leaderEpoch === leaderEpoch && partition.log.truncations === truncations
+    return isSameLog && this.#nextClosed()?.baseOffset === baseOffset
+  }
+
   /** False if the log has changed meanwhile. */
   async #copySegment(next: Closed, leaderEpoch: number): Promise<boolean> {
     const { partition, parts, traffic } = this.#remote
-    const { log } = partition
-    const { truncations } = log
-    const abortedLater = await log.abortedTransactions(next.endOffset, next.endOffset)
-    if (abortedLater === null) return false
+    const upload = this.#uploadOf(next, leaderEpoch)
+    if (upload.skippedRuns++ < backoffRuns(upload.failures)) throw upload.error
     traffic.copies.add()
     try {
-      const copied = await log.usingSegment(next.baseOffset, async (segment, logFiles) => {
-        await segment.learnRetentionTime()
-        await assertWhole(segment)
-        const merged = await this.#merge(segment)
-        const copied = { ...next, leaderEpoch, maxTimestamp: segment.largestTimestamp ?? -1, ...merged }
-        using copy = await copySegment(segment, { logFiles, endOffset: copied.endOffset, abortedLater, merged })
-        parts.copyQuota.record(copy.sizes.log, parts.clock.monotonicMs())
-        return await this.#upload(segment, copy, copied)
-      })
-      const isNeeded = copied !== null && copied.endOffset > partition.logStartOffset && log.truncations === truncations
-      if (!isNeeded) {
+      upload.stored ??= await this.#store(next, { leaderEpoch, random: upload.random })
+      const copied = upload.stored
+      // Another leader may have removed the copy as a leftover, also if this broker leads again.
+      this.#remote.assertLeads(leaderEpoch)
+      const isValid = copied !== null && partition.log.truncations === upload.truncations
+      // The list may lose all its segments, if the partition begins after them.
+      if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#cleaned = NEVER
+      if (isValid) await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset))
+      this.#upload = null
+      if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
         // Its records were deleted meanwhile, for example.
         this.#cleaned = NEVER
         return false
       }
-      // Another leader may have removed the copy as a leftover, also if this broker leads again.
-      this.#remote.assertLeads(leaderEpoch)
-      await this.#remote.update((segments) => withCopy(segments, copied))
-      if (this.#remote.knownSegments?.some(({ name }) => name === copied.name) !== true) this.#cleaned = NEVER
       this.#lacksRecords = false
       traffic.copiedBytes.add(copied.sizes.log)
       const { topicName: topic, index } = partition
@@ -156,12 +202,44 @@ export class RemoteWriter {
       return true
     } catch (error) {
       const cause = error instanceof ObjectSourceError ? error.cause : null
+      if (hasFailed(cause, 'absent') && !this.#lacksRecords) this.#remote.recoverMerged()
       this.#lacksRecords = hasFailed(cause, 'absent')
       if (cause instanceof CorruptLogError) parts.distrustShared()
       traffic.failedCopies.add()
-      this.#cleaned = NEVER
+      if (!(error instanceof RemoteLogError))
+        Object.assign(upload, { failures: upload.failures + 1, skippedRuns: 0, error })
       throw error
     }
+  }
+
+  /** Stores the object of the segment. Null if the log has changed meanwhile. */
+  async #store(next: Closed, naming: { leaderEpoch: number; random: string }): Promise<RemoteSegment | null> {
+    const { partition, parts } = this.#remote
+    const { log } = partition
+    const copiedEndOffset = this.#copiedEndOffset
+    const abortedLater = await log.abortedTransactions(next.endOffset, next.endOffset)
+    if (abortedLater === null) return null
+    return await log.usingSegment(next.baseOffset, async (segment, logFiles) => {
+      await segment.learnRetentionTime()
+      await assertWhole(segment)
+      const merged = await this.#merge(segment)
+      const { baseOffset, endOffset } = merged ?? next
+      using copy = await copySegment(segment, { logFiles, endOffset, abortedLater, merged })
+      this.#remote.assertLeads(naming.leaderEpoch)
+      const range = { startOffset: Math.max(baseOffset, Math.min(copiedEndOffset, endOffset - 1)), endOffset }
+      const entry = {
+        ...{ baseOffset, ...range, sizes: copy.sizes },
+        epochs: epochsBetween(log.leaderEpochs.entries, range),
+        maxTimestamp: merged?.maxTimestamp ?? segment.largestTimestamp ?? -1,
+        retentionTimeMs: segment.retentionTimeMs ?? segment.createdMs,
+      }
+      const name = segmentName(entry, naming)
+      parts.copyQuota.record(copy.sizes.log, parts.clock.monotonicMs())
+      parts.probes?.reach('remote.upload-begun')
+      await parts.store.put(this.#remote.keyOf(name), copy.source)
+      parts.probes?.reach('remote.upload-finished')
+      return { name, ...entry }
+    })
   }
 
   /** The batches of a diskless partition, whose segments have references; null for others. */
@@ -229,44 +307,11 @@ export class RemoteWriter {
     return (lagMs >= 0 && ageMs >= lagMs) || (lagBytes >= 0 && newerBytes >= lagBytes)
   }
 
-  async #upload(
-    segment: Segment,
-    copy: SegmentCopy,
-    {
-      baseOffset,
-      endOffset,
-      leaderEpoch,
-      maxTimestamp,
-    }: Omit<Closed, 'index' | 'bytes'> & { readonly leaderEpoch: number; readonly maxTimestamp: number },
-  ): Promise<RemoteSegment> {
-    const { partition, parts } = this.#remote
-    const random = randomUuid(parts.random)
-    const name = objectName({ firstOffset: baseOffset, leaderEpoch, random, kind: 'segment' })
-    parts.probes?.reach('remote.upload-begun')
-    await parts.store.put(this.#remote.keyOf(name), copy.source)
-    parts.probes?.reach('remote.upload-finished')
-    // DeleteRecords may have passed the segment: then the copy is not used.
-    const startOffset = Math.max(baseOffset, Math.min(this.#copiedEndOffset, endOffset - 1))
-    const { entries } = partition.log.leaderEpochs
-    const first = entries.findLast((one) => one.startOffset <= startOffset)
-    const later = entries.filter((one) => one.startOffset > startOffset && one.startOffset < endOffset)
-    return {
-      name,
-      baseOffset,
-      startOffset,
-      endOffset,
-      epochs: [...(first === undefined ? [] : [{ epoch: first.epoch, startOffset }]), ...later],
-      maxTimestamp,
-      retentionTimeMs: segment.retentionTimeMs ?? segment.createdMs,
-      sizes: copy.sizes,
-    }
-  }
-
   /** Moves the start of the partition behind what `retention.ms` and `retention.bytes` do not keep, in the object store or here. */
-  async #expire(): Promise<void> {
+  async #expire(leaderEpoch: number): Promise<void> {
     const { partition, parts } = this.#remote
     const { log } = partition
-    for (let asked = -1; log.isUsable; ) {
+    for (let asked = -1; this.#remote.leads(leaderEpoch); ) {
       const { segments, localFrom } = this.#allSegments()
       const { logStartOffset, highWatermark } = partition
       const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
@@ -317,7 +362,8 @@ export class RemoteWriter {
     return { segments: [...remote, ...onlyHere], localFrom: remote.length - firstOwn }
   }
 
-  async #deleteBelowStart(): Promise<void> {
+  async #deleteBelowStart(leaderEpoch: number): Promise<void> {
+    this.#remote.assertLeads(leaderEpoch)
     const { logStartOffset } = this.#remote.partition
     if (!this.#remote.isKnown) await this.#makeRoom()
     const known = this.#remote.knownSegments ?? []
@@ -361,39 +407,59 @@ export class RemoteWriter {
     }
   }
 
-  /** Removes objects of earlier terms, and of copies that have failed. */
+  /** Finds the objects that the manifest does not list, and deletes or quarantines them. */
   async #removeLeftovers(leaderEpoch: number): Promise<void> {
-    const { clock, probes } = this.#remote.parts
+    const { clock, probes, logger } = this.#remote.parts
+    const { quarantine, partition } = this.#remote
     const nowMs = clock.monotonicMs()
     const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? LEFTOVERS_INTERVAL_MS
     const isClean = this.#cleaned.leaderEpoch === leaderEpoch && nowMs - this.#cleaned.atMs < intervalMs
     if (isClean && !probes?.buggify('remote.early-orphan-scan')) return
-    const leftOver = (page: readonly ObjectEntry[]): string[] => {
-      // Only what this leader knows in its own epoch says what nobody needs.
-      this.#remote.assertLeads(leaderEpoch)
-      const known = this.#remote.knownSegments
-      assert(known !== null, 'The leader has taken over the manifest')
-      const names = page.map(({ key }) => key.slice(this.#remote.prefix.length))
-      const left = new Set(names.filter((name) => (epochInName(name) ?? Number.POSITIVE_INFINITY) <= leaderEpoch))
-      // There may be tens of thousands, and a page for each thousand.
-      for (const { name } of known) left.delete(name)
-      for (const name of this.#remote.chapterNames) left.delete(name)
-      return [...left]
-    }
+    const isDue = ({ key }: NamedObject): boolean => this.#isDeleted(key) || quarantine.hasExpired(key)
+    const held: NamedObject[] = []
     let isFenced = false
-    for (let after = this.#remote.prefix; ; ) {
-      const page = await this.#remote.parts.store.list(this.#remote.prefix, { after })
-      if (page.length === 0) break
-      if (leftOver(page).length > 0) {
+    for await (const page of this.#remote.list()) {
+      if (this.#unlisted(page, leaderEpoch).some(isDue)) {
         probes?.reach('remote.orphans-listed')
         // No earlier write can name them after this one.
         if (!isFenced) await this.#remote.update((segments) => segments)
         isFenced = true
-        await this.#delete(leftOver(page))
       }
-      after = page.at(-1)!.key
+      const unlisted = this.#unlisted(page, leaderEpoch)
+      const due = new Set(isFenced ? unlisted.filter(isDue).map(({ key }) => key) : [])
+      held.push(...unlisted.filter(({ key }) => !due.has(key)))
+      await this.#delete([...due])
+      const expired = [...due].filter((name) => quarantine.hasExpired(name))
+      if (expired.length === 0) continue
+      const fields = { topic: partition.topicName, partition: partition.index, objects: expired.length }
+      logger.info('Deleted quarantined objects', { ...fields, ...offsetsOf(expired) })
     }
+    this.#remote.assertLeads(leaderEpoch)
+    quarantine.hold(held)
     this.#cleaned = { leaderEpoch, atMs: nowMs }
+  }
+
+  #unlisted(page: readonly NamedObject[], leaderEpoch: number): readonly NamedObject[] {
+    // Only what this leader knows in its own epoch says what is listed.
+    this.#remote.assertLeads(leaderEpoch)
+    const known = this.#remote.knownSegments
+    assert(known !== null, 'The leader has taken over the manifest')
+    const isEarlier = (name: string): boolean => (parseObjectName(name)?.leaderEpoch ?? Infinity) <= leaderEpoch
+    const left = new Set(page.map(({ key }) => key).filter(isEarlier))
+    // There may be tens of thousands, and a page for each thousand.
+    for (const { name } of known) left.delete(name)
+    for (const name of this.#remote.chapterNames) left.delete(name)
+    // A retry must not use the key of an object that may be deleted.
+    if (this.#upload !== null && !this.#isPending(this.#upload)) this.#upload = null
+    const pending = this.#upload?.random
+    return page.filter(({ key }) => left.has(key) && (pending === undefined || !key.includes(pending)))
+  }
+
+  /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A chapter has none. */
+  #isDeleted(name: string): boolean {
+    const { rules } = this.#remote.partition
+    if (rules.remote === null || parseObjectName(name)?.kind === 'chapter') return true
+    return this.#remote.isDeletedBelow(segmentInName(name)?.endOffset ?? Number.POSITIVE_INFINITY)
   }
 
   /** `remote.storage.enable=false` with `remote.log.delete.on.disable=true`: the log has all that is left. */
@@ -422,9 +488,20 @@ function namesBelow(segments: readonly RemoteSegment[], offset: number): readonl
   return segments.filter(({ endOffset }) => endOffset <= offset).map(({ name }) => name)
 }
 
-function withCopy(segments: readonly RemoteSegment[], copied: RemoteSegment): readonly RemoteSegment[] {
+/** Never leaves a gap: a leader that has lost its disk takes the start of the list for the start of the partition. */
+function withCopy(
+  segments: readonly RemoteSegment[],
+  copied: RemoteSegment,
+  logStartOffset: number,
+): readonly RemoteSegment[] {
+  const endOffset = segments.at(-1)?.endOffset ?? logStartOffset
   // Another write of this leader may have named a copy of it already.
-  return [...segments, ...segmentsFrom([copied], segments.at(-1)?.endOffset ?? 0)]
+  if (copied.startOffset <= endOffset) return [...segments, ...segmentsFrom([copied], endOffset)]
+  return copied.startOffset <= logStartOffset ? segmentsFrom([copied], logStartOffset) : segments
+}
+
+function backoffRuns(failures: number): number {
+  return Math.min(SKIPPED_RUNS_MAX, Math.floor(2 ** (failures - FAILURES_WITHOUT_BACKOFF - 1)))
 }
 
 /**

@@ -79,12 +79,16 @@ export class Tiers {
   }
 
   /**
-   * The log is empty, and perhaps the object store has records: the disk was replaced, or the election was unclean. Nothing may be appended
-   * before the leader has looked. This makes it look now.
+   * The object store may have records after the end of the log: the disk was replaced or restored, or the election was unclean. Nothing may be
+   * appended before the leader has looked. This makes it look now.
    */
   get isEndUnknown(): boolean {
-    if (this.#log.logEndOffset > 0 || this.remote === null || this.remote.isKnown) return false
-    this.remote.copiedEndOffset().catch(() => undefined)
+    const { remote } = this
+    if (remote === null) return false
+    // A new topic has nothing in the object store. Otherwise an empty log waits without a limit.
+    const isLost = this.#log.logEndOffset === 0 && this.#partition.leaderEpoch > 0 && !remote.isKnown
+    if (!isLost && !remote.comparison.blocksAppends()) return false
+    remote.copiedEndOffset().catch(() => undefined)
     return true
   }
 

@@ -1,0 +1,91 @@
+/**
+ * Owns the names of a partition's objects, and what can be recovered from them. Pure.
+ *
+ * A name is `<base offset>-<leader epoch>-<random>.<kind>`, with the epoch of the leader that wrote the object. The random part of a segment
+ * is followed by the rest of its manifest entry, each number after a `_`: start offset, end offset, epoch of the last record + 1, largest
+ * timestamp + 1, retention time, and the five sizes. So a listing restores what a manifest has lost. Segments of earlier releases lack
+ * these numbers, and those releases treat them as a part of the random text.
+ */
+import type { EpochStart } from '../files/leader-epochs.ts'
+import { epochsBetween, type RemoteSegment, segmentsFrom } from './remote-segments.ts'
+
+const NAME = /^(\d{20})-(\d+)-[\w-]+\.(segment|chapter|quarantine)$/
+const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
+
+/** A `chapter` belongs to the manifest. A `quarantine` is a manifest of the segments that a leader has removed from it. */
+export type ObjectKind = 'segment' | 'chapter' | 'quarantine'
+
+export interface NameParts {
+  readonly firstOffset: number
+  readonly leaderEpoch: number
+  readonly kind: ObjectKind
+}
+
+export function objectName({
+  firstOffset,
+  leaderEpoch,
+  random,
+  kind,
+}: NameParts & { readonly random: string }): string {
+  return `${String(firstOffset).padStart(20, '0')}-${leaderEpoch}-${random}.${kind}`
+}
+
+/** Null for the manifest, and for objects that no broker has written. */
+export function parseObjectName(name: string): NameParts | null {
+  const [, firstOffset, leaderEpoch, kind] = NAME.exec(name) ?? []
+  if (kind === undefined) return null
+  return { firstOffset: Number(firstOffset), leaderEpoch: Number(leaderEpoch), kind: kind as ObjectKind }
+}
+
+/** `random`: a UUID. */
+export function segmentName(
+  segment: Omit<RemoteSegment, 'name'>,
+  { leaderEpoch, random }: { readonly leaderEpoch: number; readonly random: string },
+): string {
+  const { baseOffset, startOffset, endOffset, maxTimestamp, retentionTimeMs } = segment
+  const { log, offsetIndex, timeIndex, aborted, producers } = segment.sizes
+  const entry = [startOffset, endOffset, lastEpochOf(segment) + 1, maxTimestamp + 1, retentionTimeMs]
+  const numbers = [...entry, log, offsetIndex, timeIndex, aborted, producers].map((one) => {
+    return Math.min(Math.max(0, Math.ceil(one)), Number.MAX_SAFE_INTEGER)
+  })
+  return objectName({ firstOffset: baseOffset, leaderEpoch, random: [random, ...numbers].join('_'), kind: 'segment' })
+}
+
+type Five = [number, number, number, number, number]
+
+/** The entry in the name, with only the epoch of the last record; null if the name has none. */
+export function segmentInName(name: string): RemoteSegment | null {
+  const numbers = ENTRY.exec(name)?.[1]?.slice(1).split('_').map(Number)
+  if (numbers === undefined) return null
+  const [startOffset, endOffset, epoch, timestamp, retentionTimeMs] = numbers.slice(0, 5) as Five
+  const [log, offsetIndex, timeIndex, aborted, producers] = numbers.slice(5) as Five
+  const { firstOffset: baseOffset } = parseObjectName(name)!
+  if (startOffset < baseOffset || endOffset <= startOffset) return null
+  const epochs = epoch === 0 ? [] : [{ epoch: epoch - 1, startOffset: endOffset - 1 }]
+  const sizes = { log, offsetIndex, timeIndex, aborted, producers }
+  return { name, baseOffset, startOffset, endOffset, epochs, maxTimestamp: timestamp - 1, retentionTimeMs, sizes }
+}
+
+/**
+ * The longest sequence without a gap from `offset` on, of the segments whose last record has the same epoch in the log. The records before it
+ * are the same then, too.
+ */
+export function chainFrom(
+  candidates: readonly RemoteSegment[],
+  { offset, epochs }: { readonly offset: number; readonly epochs: readonly EpochStart[] },
+): readonly RemoteSegment[] {
+  const chain: RemoteSegment[] = []
+  for (const candidate of candidates.toSorted((left, right) => left.startOffset - right.startOffset)) {
+    const { startOffset, endOffset } = candidate
+    const from = chain.at(-1)?.endOffset ?? offset
+    if (startOffset > from) break
+    if (endOffset <= from) continue
+    const own = { ...candidate, epochs: epochsBetween(epochs, candidate) }
+    if (lastEpochOf(own) === lastEpochOf(candidate)) chain.push(...segmentsFrom([own], from))
+  }
+  return chain
+}
+
+function lastEpochOf({ epochs }: Pick<RemoteSegment, 'epochs'>): number {
+  return epochs.at(-1)?.epoch ?? -1
+}

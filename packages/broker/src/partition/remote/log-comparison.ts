@@ -1,0 +1,107 @@
+/**
+ * Decides what a leader does if its log and the manifest differ, and holds back appends until it has compared them.
+ *
+ * The manifest has only committed records. If it has more than the log, as after a restore or an unclean election, the log continues after
+ * it. Only where the log has other records at these offsets that may have been acknowledged does the log take precedence.
+ */
+import { type RemoteSegment, segmentFrom, sharedEndOffset } from '../../log/remote/remote-segments.ts'
+import type { RemoteParts } from './remote-parts.ts'
+import type { LogDoubt, TieredPartition } from './remote-records.ts'
+
+/** How long producers wait for the first comparison. After that, an outage of the object store does not block them. */
+const WAIT_MS_MAX = 5000
+
+export type Comparison =
+  /** The log has all records of the manifest. */
+  | { readonly kind: 'contained' }
+  | { readonly kind: 'manifest ahead' }
+  /** From `offset` on, the manifest has records that do not belong to this log. */
+  | { readonly kind: 'conflict'; readonly offset: number }
+
+export class LogComparison implements LogDoubt {
+  readonly #partition: TieredPartition
+  readonly #parts: RemoteParts
+  /** `unverified`: the log may be older than the manifest. `behind`: it is. */
+  #state: 'unverified' | 'timed out' | 'behind' | 'verified' = 'verified'
+  #firstAttemptMs: number | null = null
+  /** The log when this replica became the leader; null once it has taken over the manifest. */
+  #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
+
+  constructor(partition: TieredPartition, parts: RemoteParts) {
+    this.#partition = partition
+    this.#parts = parts
+  }
+
+  blocksAppends(): boolean {
+    if (this.#state !== 'unverified') return this.#state === 'behind'
+    const { clock, logger, probes } = this.#parts
+    if (this.#firstAttemptMs === null || clock.monotonicMs() - this.#firstAttemptMs < WAIT_MS_MAX) return true
+    this.#state = 'timed out'
+    probes?.reach('remote.comparison-timed-out')
+    const { topicName: topic, index: partition, log } = this.#partition
+    logger.warn(
+      'A new leader accepts records without having read its manifest. If its log is from a backup, newer records in the object store will be quarantined. Check the object store',
+      { topic, partition, logEndOffset: log.logEndOffset },
+    )
+    return false
+  }
+
+  doubt(): void {
+    this.#state = 'unverified'
+    this.#firstAttemptMs = null
+  }
+
+  elected(): void {
+    const { log, highWatermark } = this.#partition
+    this.#elected = { logEndOffset: log.logEndOffset, highWatermark }
+    if (this.#state !== 'verified') this.doubt()
+  }
+
+  compareSoon(): void {
+    if (this.#state !== 'verified') this.#parts.runSoon(this.#partition)
+  }
+
+  /** The leader is about to read the manifest. */
+  attempt(): void {
+    this.#firstAttemptMs ??= this.#parts.clock.monotonicMs()
+  }
+
+  tookOver(): void {
+    this.#elected = null
+  }
+
+  /** A follower that has all records of its leader's manifest does not have to wait when it is elected. */
+  follow(segments: readonly RemoteSegment[]): void {
+    if (this.#state === 'verified') return
+    const endOffset = segments.at(-1)?.endOffset ?? 0
+    if (this.#sharedEndOffset(segments, this.#partition.log.logEndOffset) >= endOffset) this.#state = 'verified'
+  }
+
+  /** For the leader. */
+  compare(segments: readonly RemoteSegment[]): Comparison {
+    const comparison = this.#compare(segments)
+    this.#state = comparison.kind === 'manifest ahead' ? 'behind' : 'verified'
+    return comparison
+  }
+
+  #compare(segments: readonly RemoteSegment[]): Comparison {
+    const { log } = this.#partition
+    const elected = this.#elected
+    // What this leader has appended is not in the manifest, even if restored metadata have given it an epoch that is.
+    const offset = this.#sharedEndOffset(segments, (elected ?? log).logEndOffset)
+    const differing = segmentFrom(segments, offset)
+    if (differing === undefined) return { kind: 'contained' }
+    // This broker has led ever since the two agreed, so the difference is not from this cluster.
+    if (elected === null) return { kind: 'conflict', offset }
+    if (log.logEndOffset <= offset) return { kind: 'manifest ahead' }
+    // A follower's high watermark lags, so the records of a later leader count as committed, too.
+    const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
+    const isLater = log.leaderEpochs.epochAt(offset) > epoch
+    const mayBeCommitted = isLater || elected.highWatermark > offset || log.logEndOffset > elected.logEndOffset
+    return mayBeCommitted ? { kind: 'conflict', offset } : { kind: 'manifest ahead' }
+  }
+
+  #sharedEndOffset(segments: readonly RemoteSegment[], logEndOffset: number): number {
+    return sharedEndOffset(segments, { epochs: this.#partition.log.leaderEpochs.entries, logEndOffset })
+  }
+}

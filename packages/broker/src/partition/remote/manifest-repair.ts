@@ -1,0 +1,119 @@
+/** The corrections that a leader makes to the list of segments that it finds. remote-log.ts decides when, and writes the result. */
+import { hasFailed } from '@ottla/base/objects/object-store.ts'
+import type { ManifestObjects } from '../../log/remote/manifest-objects.ts'
+import { chainFrom, segmentInName } from '../../log/remote/object-names.ts'
+import { type RemoteSegment, segmentsBelow } from '../../log/remote/remote-segments.ts'
+import type { NamedObject } from './quarantine.ts'
+import type { RemoteParts } from './remote-parts.ts'
+import type { TieredPartition } from './remote-records.ts'
+
+/** See `RemoteLog`. */
+export interface RepairHost {
+  readonly partition: TieredPartition
+  readonly parts: RemoteParts
+  readonly knownSegments: readonly RemoteSegment[] | null
+  keyOf(name: string): string
+  list(): AsyncIterable<readonly NamedObject[]>
+}
+
+export class ManifestRepair {
+  /** The leader needs the records below this offset from the object store, although its log begins earlier. */
+  neededEndOffset = 0
+  readonly #host: RepairHost
+  readonly #manifests: ManifestObjects
+
+  constructor(host: RepairHost, manifests: ManifestObjects) {
+    this.#host = host
+    this.#manifests = manifests
+  }
+
+  /**
+   * A full store loses expired segments before their manifest can say so. The replicas know by the start of the partition, but this one does
+   * not know that any more.
+   */
+  async withoutExpired(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
+    let low = 0
+    let high = segments.length
+    while (low < high) {
+      const middle = low === 0 ? 0 : (low + high) >>> 1
+      if (await this.#isThere(segments[middle]!)) high = middle
+      else low = middle + 1
+    }
+    return segments.slice(low)
+  }
+
+  async #isThere({ name }: RemoteSegment): Promise<boolean> {
+    try {
+      await this.#host.parts.store.get(this.#host.keyOf(name), { position: 0, bytesMax: 1 })
+      return true
+    } catch (error) {
+      if (hasFailed(error, 'absent')) return false
+      throw error
+    }
+  }
+
+  /** If the list ends too early, continues it with objects that it lacks. `others`: segments that are known from another source. */
+  async withRecovered(
+    segments: readonly RemoteSegment[],
+    { startOffset, others }: { readonly startOffset: number; readonly others: readonly RemoteSegment[] },
+  ): Promise<readonly RemoteSegment[]> {
+    const { log, knownStartOffset, rules } = this.#host.partition
+    const known = this.#host.knownSegments ?? []
+    const endOffset = segments.at(-1)?.endOffset ?? 0
+    const offset = Math.max(endOffset, startOffset, knownStartOffset ?? 0)
+    const neededEndOffset = Math.max(log.logStartOffset, known.at(-1)?.endOffset ?? 0, this.neededEndOffset)
+    if (offset >= neededEndOffset || rules.remote === null) return segments
+    const entries = new Map([...others, ...known].map((one) => [one.name, one]))
+    const candidates: RemoteSegment[] = []
+    for await (const page of this.#host.list()) {
+      const described = page.flatMap(({ key }) => entries.get(key) ?? segmentInName(key) ?? [])
+      candidates.push(...described.filter((one) => one.endOffset > offset && one.endOffset <= log.logEndOffset))
+    }
+    // If nothing says where the partition begins, the oldest object does, provided that the objects reach the log.
+    const isGuessed = endOffset === 0 && knownStartOffset === null
+    const from = isGuessed ? Math.max(offset, candidates[0]?.startOffset ?? 0) : offset
+    const chain = chainFrom(candidates, { offset: from, epochs: log.leaderEpochs.entries })
+    if (chain.length === 0 || (isGuessed && chain.at(-1)!.endOffset < log.logStartOffset)) return segments
+    this.#host.parts.probes?.reach('manifest.recovered')
+    this.#host.parts.logger.warn(
+      'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Find out what has changed the bucket',
+      { ...this.#place, firstOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset },
+    )
+    return offset === endOffset ? [...segments, ...chain] : chain
+  }
+
+  /**
+   * A replica that has never seen the compacted records of an epoch attributes their offsets to the epoch before. If the list ends there, and
+   * the log begins after them, the list is the only source of these offsets.
+   */
+  withCompacted(segments: readonly RemoteSegment[], listed: readonly RemoteSegment[]): readonly RemoteSegment[] {
+    const { logStartOffset, leaderEpochs } = this.#host.partition.log
+    if ((segments.at(-1)?.endOffset ?? logStartOffset) >= logStartOffset) return segments
+    const below = segmentsBelow(listed, logStartOffset)
+    const epoch = below.at(-1)?.epochs.at(-1)?.epoch ?? -1
+    return below.at(-1)?.endOffset === logStartOffset && epoch <= leaderEpochs.epochAt(logStartOffset)
+      ? below
+      : segments
+  }
+
+  /** Saves the entries of records that the log contradicts, before the manifest loses them. */
+  async quarantineRemoved(
+    removed: readonly RemoteSegment[],
+    { kept, leaderEpoch }: { readonly kept: readonly RemoteSegment[]; readonly leaderEpoch: number },
+  ): Promise<void> {
+    const { logStartOffset, rules } = this.#host.partition
+    const last = removed.at(-1)
+    if (last === undefined || last.endOffset <= logStartOffset || rules.remote === null) return
+    if (last.name === kept.at(-1)?.name && last.endOffset === kept.at(-1)?.endOffset) return
+    const key = this.#host.keyOf(await this.#manifests.quarantine(removed, leaderEpoch))
+    this.#host.parts.probes?.reach('manifest.truncated')
+    this.#host.parts.logger.error(
+      'The object store has other records than the leader at these offsets, as after an unclean election or a restore. They are quarantined for three days: to read them, see "Quarantine" in the manual',
+      { ...this.#place, firstOffset: removed[0]!.startOffset, endOffset: last.endOffset, key },
+    )
+  }
+
+  get #place(): { readonly topic: string; readonly partition: number } {
+    return { topic: this.#host.partition.topicName, partition: this.#host.partition.index }
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Keeps objects of a partition that the manifest does not list, and that nobody has asked to delete, for three days. Most are uploads that a
+ * change of the leader has interrupted. But after a restore or an unclean election they may be the only copy of their records.
+ *
+ * The objects stay where they are. The time is not stored, so it restarts with each leader epoch: it can only be too long.
+ */
+import type { ObjectEntry } from '@ottla/base/objects/object-store.ts'
+import { parseObjectName, segmentInName } from '../../log/remote/object-names.ts'
+import type { RemoteParts } from './remote-parts.ts'
+import type { TieredPartition } from './remote-records.ts'
+
+const QUARANTINE_MS = 3 * 24 * 3_600_000
+
+/** `key`: without the prefix of the partition. */
+export type NamedObject = Pick<ObjectEntry, 'key' | 'size'>
+
+export class Quarantine {
+  readonly #partition: TieredPartition
+  readonly #parts: Pick<RemoteParts, 'clock' | 'logger' | 'probes'>
+  #leaderEpoch = -1
+  /** When each object was first seen, by name. */
+  #sinceMs = new Map<string, number>()
+  #bytes = 0
+
+  constructor(partition: TieredPartition, parts: Pick<RemoteParts, 'clock' | 'logger' | 'probes'>) {
+    this.#partition = partition
+    this.#parts = parts
+  }
+
+  /** As of the last scan of this leader. */
+  get size(): { readonly objects: number; readonly bytes: number } {
+    return this.#isCurrent ? { objects: this.#sinceMs.size, bytes: this.#bytes } : { objects: 0, bytes: 0 }
+  }
+
+  get #isCurrent(): boolean {
+    return this.#leaderEpoch === this.#partition.leaderEpoch
+  }
+
+  hasExpired(name: string): boolean {
+    const { clock, probes } = this.#parts
+    const sinceMs = this.#isCurrent ? this.#sinceMs.get(name) : undefined
+    const quarantineMs = probes?.knob('remote.orphan-scan-interval-ms') ?? QUARANTINE_MS
+    return sinceMs !== undefined && clock.monotonicMs() - sinceMs >= quarantineMs
+  }
+
+  /** `objects`: all that a complete scan has left in place. */
+  hold(objects: readonly NamedObject[]): void {
+    const { topicName: topic, index: partition, leaderEpoch } = this.#partition
+    const before = this.#isCurrent ? this.#sinceMs : new Map<string, number>()
+    const nowMs = this.#parts.clock.monotonicMs()
+    this.#leaderEpoch = leaderEpoch
+    this.#sinceMs = new Map(objects.map(({ key }) => [key, before.get(key) ?? nowMs]))
+    this.#bytes = objects.reduce((sum, { size }) => sum + size, 0)
+    const added = objects.map(({ key }) => key).filter((name) => !before.has(name))
+    if (added.length === 0) return
+    this.#parts.logger.warn(
+      'Quarantined objects that the manifest of a partition does not list: they are deleted in three days. After an interrupted upload there is nothing to do. If records are missing, see "Quarantine" in the manual',
+      { topic, partition, objects: added.length, ...offsetsOf(added) },
+    )
+  }
+}
+
+/** `names` are sorted. Those of earlier releases have no end offset. */
+export function offsetsOf(names: readonly string[]): { readonly firstOffset: number; readonly endOffset: number } {
+  const endOf = (name: string): number => segmentInName(name)?.endOffset ?? parseObjectName(name)!.firstOffset + 1
+  const endOffset = names.reduce((max, name) => Math.max(max, endOf(name)), 0)
+  return { firstOffset: parseObjectName(names[0]!)!.firstOffset, endOffset }
+}

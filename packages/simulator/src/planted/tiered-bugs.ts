@@ -1,0 +1,88 @@
+/** Planted bugs of tiered storage. See bugs.ts. */
+import type { Edit, PlantedBug } from './bugs.ts'
+
+const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
+const REPAIR = 'broker/src/partition/remote/manifest-repair.ts'
+const REMOTE_WRITER = 'broker/src/partition/remote/remote-writer.ts'
+const RECOVERY_CHECK = 'if (offset >= neededEndOffset ||'
+
+const NO_RECOVERY: Edit = { file: REPAIR, from: RECOVERY_CHECK, to: 'if (true ||' }
+const COPY_AFTER_GAP: Edit = { file: REMOTE_WRITER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
+
+export const TIERED_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'restore-truncates-bucket',
+    focus: 'tiered',
+    what: 'A leader that was restored from a backup silently cuts the manifest to its log',
+    edits: [
+      { file: 'broker/src/partition/remote/log-comparison.ts', from: 'if (elected === null) return', to: 'return' },
+      { file: REPAIR, from: "this.#host.parts.probes?.reach('manifest.truncated')", to: '' },
+    ],
+  },
+  {
+    name: 'older-manifest-loses-segments',
+    focus: 'tiered',
+    what: 'After a rollback of the manifest, the newer segments stay unlisted',
+    edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length > 0 ||` }],
+  },
+  {
+    name: 'lost-manifest-hides-segments',
+    focus: 'tiered',
+    what: 'A lost manifest is not rebuilt',
+    edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length === 0 ||` }],
+  },
+  {
+    name: 'compacted-epoch-truncates-bucket',
+    focus: 'tiered',
+    what: 'A new leader cuts the manifest at the first epoch that compaction has hidden from it',
+    edits: [
+      {
+        file: 'broker/src/log/remote/remote-segments.ts',
+        from: '  for (let at = segments.length - 1;',
+        to: `  const isHidden = ({ epoch }) => epoch > own[0]?.epoch && !own.some((one) => one.epoch === epoch)
+  const hidden = segments.flatMap((one) => one.epochs).find(isHidden)
+  if (hidden !== undefined && hidden.startOffset < logEndOffset) return hidden.startOffset
+  for (let at = segments.length - 1;`,
+      },
+      { file: REMOTE_LOG, from: 'segments = this.#repair.withCompacted(segments, listed)', to: '{}' },
+      NO_RECOVERY,
+    ],
+  },
+  {
+    name: 'upload-outlives-tiering',
+    focus: 'tiered',
+    what: 'A writer continues after tiering was switched, beside its successor and in the same leader epoch',
+    edits: [
+      { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
+      {
+        file: REMOTE_LOG,
+        from: 'if (manifest.leaderEpoch < leaderEpoch ||',
+        to: 'if (manifest.leaderEpoch <= leaderEpoch ||',
+      },
+      {
+        file: 'broker/src/partition/remote/remote-storage.ts',
+        from: '    this.#works.set(',
+        to: '    this.#busy.delete(partition)\n    this.#works.set(',
+      },
+      COPY_AFTER_GAP,
+    ],
+  },
+  {
+    name: 'uploads-without-end',
+    focus: 'tiered',
+    what: 'While the manifest cannot be written, each retry uploads the segment under a new key',
+    edits: [
+      {
+        file: REMOTE_WRITER,
+        from: 'this.#isPending(this.#upload)) return this.#upload',
+        to: 'false) return this.#upload',
+      },
+    ],
+  },
+  {
+    name: 'deleted-segment-returns',
+    focus: 'tiered',
+    what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',
+    edits: [COPY_AFTER_GAP],
+  },
+]
