@@ -5,6 +5,7 @@ import { deferred } from '@ottla/base/deferred.ts'
 import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
 import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { seededRandom } from '@ottla/base/random.ts'
+import { eachSeed } from '@ottla/base/seeds.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
 import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
@@ -542,4 +543,27 @@ test('the newest record by time is known where an unclean election has cut off a
   assert.deepEqual(await newest(), { offset: 2, timestamp: 300 })
   Object.assign(next.remote.partition, { logStartOffset: 3 })
   assert.deepEqual(await newest(), { offset: 3, timestamp: 200 })
+})
+
+test('no segment is lost when the manifest is rolled back to any earlier version', async () => {
+  await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
+    const random = seededRandom(seed)
+    const objects = new MemoryObjectStore()
+    const current = await leader(objects, { leaderEpoch: 1, segments: 0 })
+    const { partition } = current.remote
+    const count = 2 + random.below(8)
+    const versions: Buffer[] = []
+    while (versions.length < count) {
+      await appendOne(current)
+      await current.run()
+      versions.push((await objects.get(PREFIX + MANIFEST_NAME, { position: 0, bytesMax: 100_000 })).content)
+    }
+    const { segments } = await manifestIn(objects)
+    while (partition.log.logStartOffset < count) await current.fixture.finished(partition.log.changes.removeOldest(count))
+    await objects.put(PREFIX + MANIFEST_NAME, bytesSource(versions[random.below(count - 1)]!))
+    if (random.below(2) === 0) Object.assign(partition, { leaderEpoch: 2 })
+    else await current.fixture.time.run(600_000)
+    await current.run()
+    assert.deepEqual((await manifestIn(objects)).segments, segments)
+  })
 })
