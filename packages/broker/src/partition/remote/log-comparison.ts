@@ -97,7 +97,8 @@ export class LogComparison implements LogDoubt {
     // A follower's high watermark lags, so the records of a later leader count as committed, too.
     const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
     const lastEpoch = segments.at(-1)!.epochs.at(-1)?.epoch ?? -1
-    const isLater = log.leaderEpochs.epochAt(offset) > epoch || log.leaderEpochs.epochAt(log.logEndOffset - 1) > lastEpoch
+    const isLater =
+      log.leaderEpochs.epochAt(offset) > epoch || log.leaderEpochs.epochAt(log.logEndOffset - 1) > lastEpoch
     const mayBeCommitted = isLater || elected.highWatermark > offset || log.logEndOffset > elected.logEndOffset
     return mayBeCommitted ? { kind: 'conflict', offset } : { kind: 'manifest ahead' }
   }

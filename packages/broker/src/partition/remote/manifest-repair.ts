@@ -42,6 +42,22 @@ export class ManifestRepair {
     return segments.slice(low)
   }
 
+  /**
+   * A manifest from before tiering was disabled lists deleted objects, and the log must not drop its own copies on that evidence. The objects
+   * can replace such a list only if the start of the partition is known. Tiering of a diskless topic is never disabled.
+   */
+  async endsWithDeleted(segments: readonly RemoteSegment[]): Promise<boolean> {
+    const { knownStartOffset, rules } = this.#host.partition
+    const last = segments.at(-1)
+    if (last === undefined || rules.remote === null || rules.isDiskless) return false
+    if (knownStartOffset === null || last.endOffset <= knownStartOffset || (await this.#isThere(last))) return false
+    this.#host.parts.logger.warn(
+      'The last segment in the manifest of a partition does not exist: the manifest is rebuilt from the objects and the log. Find out what has changed the bucket',
+      { ...this.#place, firstOffset: last.startOffset, endOffset: last.endOffset },
+    )
+    return true
+  }
+
   async #isThere({ name }: RemoteSegment): Promise<boolean> {
     try {
       await this.#host.parts.store.get(this.#host.keyOf(name), { position: 0, bytesMax: 1 })

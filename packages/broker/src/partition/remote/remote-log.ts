@@ -262,7 +262,7 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /** Makes the log and the list of segments fit together, from the start of the partition on. The caller writes the list. */
-  async #reconcile({ stored, isWhole }: Found, leaderEpoch: number): Promise<View> {
+  async #reconcile({ stored, isWhole: hasChapters }: Found, leaderEpoch: number): Promise<View> {
     const { partition } = this
     const { log } = partition
     let listed = stored?.manifest.segments ?? []
@@ -274,9 +274,13 @@ export class RemoteLog implements RemoteRecords {
     if (stored !== null) this.#assertLatest(stored, leaderEpoch)
     if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
       // The epochs in a missing chapter are known nowhere else.
-      if (!isWhole) throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a chapter is missing`)
+      if (!hasChapters) throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a chapter is missing`)
       await this.#restartAfter(listed, leaderEpoch)
     }
+    const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
+    this.assertLeads(leaderEpoch)
+    // This replica may not know yet how far retention has come.
+    if (hasChapters && !isWhole) partition.remoteStartsAt(listed[0]!.startOffset)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
     const startOffset = stored?.manifest.startOffset ?? 0
     let segments = await this.#repair.withRecovered(isWhole ? shared : [], {
