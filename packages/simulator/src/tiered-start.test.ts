@@ -204,3 +204,59 @@ test('a replica that crashes right after tiering was enabled still knows where t
   await cluster.startBroker(1)
   await cluster.startBroker(2)
 })
+
+const UNTIERED = { 'remote.storage.enable': 'false', 'local.retention.bytes': '-2' }
+const NO_PERIODIC_CHECKPOINT = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
+
+function alter({ cluster, client }: Awaited<ReturnType<typeof tieredWorld>>, values: Record<string, string>) {
+  const changes = Object.entries(values).map(([name, value]) => ({ name, operation: 'set', value }) as const)
+  return cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+}
+
+test('a crash leaves no gap where retention was removing a segment while tiering was enabled', async () => {
+  await using w = await tieredWorld({ replicas: [1], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  const { cluster } = w
+  await w.put(10)
+  cluster.disk(1).holdSyncs('/data/t-0')
+  await alter(w, { 'retention.bytes': '2000' })
+  await cluster.time.untilTrue(() => w.held(1).log.retainedSegments[0]!.baseOffset === 1)
+  await alter(w, { 'remote.storage.enable': 'true', 'retention.bytes': '-1', 'remote.copy.lag.ms': '-1' })
+  await cluster.time.untilTrue(() => w.held(1).isTiered)
+  assert.equal(w.held(1).log.logStartOffset, 0)
+  cluster.disk(1).releaseSyncs()
+  await cluster.time.run(100)
+  cluster.crashBroker(1, { power: true })
+  await cluster.startBroker(1)
+  await alter(w, { 'remote.copy.lag.ms': '0' })
+  await cluster.time.run(20_000)
+  assert.equal(w.held(1).logStartOffset, 1)
+  assert.deepEqual(await w.objects(), [1, 2, 3, 4, 5, 6, 7, 8])
+  assert.deepEqual(await w.read(), numbers(10).slice(1))
+})
+
+test('a replica that was down while tiering was enabled finds no gap where its own retention had deleted more', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  const { cluster } = w
+  const { time } = cluster
+  await w.put(10)
+  await time.run(1000)
+  cluster.disk(1).holdSyncs('/data/t-0')
+  await alter(w, { 'retention.bytes': '2000' })
+  await time.run(1500)
+  const start = w.held(2).logStartOffset
+  cluster.crashBroker(2, { power: true })
+  await alter(w, { 'remote.storage.enable': 'true', 'retention.bytes': '-1', 'remote.copy.lag.ms': '-1' })
+  cluster.disk(1).releaseSyncs()
+  await cluster.startBroker(2)
+  await time.run(20_000)
+  assert.equal(w.state().isr.length, 2)
+  assert.ok(w.held(1).logStartOffset < start)
+  cluster.crashBroker(1, { power: true })
+  await time.untilTrue(() => w.state().leader === 2)
+  await alter(w, { 'remote.copy.lag.ms': '0' })
+  await time.run(5000)
+  assert.equal(w.held(2).logStartOffset, start)
+  assert.deepEqual(await w.objects(), numbers(9).slice(start).map(Number))
+  assert.deepEqual(await w.read(), numbers(10).slice(start))
+  await cluster.startBroker(1)
+})

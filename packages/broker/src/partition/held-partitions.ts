@@ -33,9 +33,9 @@ export function noteOffsets({ partition, directory }: Held): void {
   const { checkpoints } = directory
   checkpoints.recoveryPoints.set(topicName, index, log.settledOffset)
   checkpoints.noteStart({ topic: topicName, partition: index }, log.logStartOffset)
-  if (!partition.isTiered || partition.takeLoweredStart()) checkpoints.remoteStarts.remove(topicName, index)
-  const { isTiered, knownStartOffset } = partition
-  if (isTiered && knownStartOffset !== null) {
+  const { hasRemoteStart, isTiered, knownStartOffset } = partition
+  if (!hasRemoteStart || partition.takeLoweredStart()) checkpoints.remoteStarts.remove(topicName, index)
+  if (isTiered ? knownStartOffset !== null : hasRemoteStart) {
     checkpoints.noteRemoteStart({ topic: topicName, partition: index }, partition.logStartOffset)
   }
   checkpoints.highWatermarks.set(topicName, index, partition.highWatermark)
@@ -75,5 +75,10 @@ export function durableEndOf({ partition: { topicName, index }, directory }: Hel
 /** See `LogDirectoryCheckpoints.lower`. */
 export function lowerCheckpoints({ partition, directory }: Held, offset: number): Promise<void> {
   partition.removedDeletions.logEndsAt(offset)
+  const { remoteStarts } = directory.checkpoints
+  // Without tiering, the partition starts wherever the truncated log does.
+  if (!partition.isTiered && offset <= (remoteStarts.get(partition.topicName, partition.index) ?? -1)) {
+    remoteStarts.remove(partition.topicName, partition.index)
+  }
   return directory.checkpoints.lower({ topic: partition.topicName, partition: partition.index }, offset)
 }

@@ -229,6 +229,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   get knownStartOffset(): number | null {
     return this.#tiers?.knownStartOffset ?? null
   }
+  /** Whether `LogDirectoryCheckpoints.remoteStarts` keeps the start: also while tiering may still be enabled. */
+  get hasRemoteStart(): boolean {
+    return this.isTiered || this.#remoteStorage !== null
+  }
   /** See `TieredPartition`. */
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1

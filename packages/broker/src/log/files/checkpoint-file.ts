@@ -34,8 +34,8 @@ export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
 const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
- * Where the partition begins if only an object store has its oldest records. The log begins later then. Ottla's own; Kafka and older
- * versions of Ottla ignore the file.
+ * Where the partition begins if only an object store has its oldest records. The log begins later then. A broker with an object store also
+ * keeps it for topics that are not tiered yet. Ottla's own; Kafka and older versions of Ottla ignore the file.
  */
 export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
 
@@ -227,11 +227,11 @@ export class LogDirectoryCheckpoints {
    * crash may find the old or the new ones.
    */
   async raiseStarts(
-    starts: Iterable<PartitionName & { readonly offset: number; readonly isTiered: boolean }>,
+    starts: Iterable<PartitionName & { readonly offset: number; readonly hasRemoteStart: boolean }>,
   ): Promise<void> {
-    for (const { topic, partition, offset, isTiered } of starts) {
+    for (const { topic, partition, offset, hasRemoteStart } of starts) {
       this.noteStart({ topic, partition }, offset)
-      if (isTiered) this.noteRemoteStart({ topic, partition }, offset)
+      if (hasRemoteStart) this.noteRemoteStart({ topic, partition }, offset)
     }
     await this.remoteStarts.flush()
     await this.logStarts.flush()

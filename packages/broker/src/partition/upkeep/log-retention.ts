@@ -182,8 +182,8 @@ export class LogRetention implements AsyncDisposable {
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
-        movable.map(({ partition: { topicName: topic, index: partition, isTiered }, offset }) => {
-          return { topic, partition, offset, isTiered }
+        movable.map(({ partition: { topicName: topic, index: partition, hasRemoteStart }, offset }) => {
+          return { topic, partition, offset, hasRemoteStart }
         }),
       )
     } catch (error) {
@@ -273,11 +273,7 @@ export class LogRetention implements AsyncDisposable {
     const { truncations, rules } = decision
     const keptFrom = check.partition.isTiered && check.belowOffset === null ? await this.#copiedEnd(check) : Infinity
     for (const { reason, endOffset } of decision.deletions) {
-      await this.#remove(
-        check.partition,
-        { reason, endOffset: Math.min(endOffset, keptFrom), truncations, rules },
-        lines,
-      )
+      await this.#remove(check, { reason, endOffset: Math.min(endOffset, keptFrom), truncations, rules }, lines)
     }
   }
 
@@ -357,15 +353,20 @@ export class LogRetention implements AsyncDisposable {
   }
 
   async #remove(
-    partition: Partition,
+    held: RetainedPartition,
     { reason, endOffset, truncations, rules }: Deletion & Pick<Decision, 'truncations' | 'rules'>,
     lines: BoundedLines,
   ): Promise<void> {
+    const { partition } = held
     const { log } = partition
     const removed: RetainedSegment[] = []
     const holds = (): boolean => reason === 'start offset' || util.isDeepStrictEqual(rules, limitsOf(partition))
+    const mayRemove = (): boolean =>
+      log.changes.canShrink && log.truncations === truncations && holds() && !this.#isStopped
     try {
-      while (log.changes.canShrink && log.truncations === truncations && holds() && !this.#isStopped) {
+      while (mayRemove()) {
+        const movesStart = partition.hasRemoteStart && !partition.isTiered
+        if (movesStart && !(await saveNextStart(held, { endOffset, mayRemove }))) break
         const segment = await partition.removeOldestSegment(endOffset)
         if (segment === null) break
         removed.push(segment)
@@ -412,6 +413,30 @@ export class LogRetention implements AsyncDisposable {
       { error },
     )
   }
+}
+
+/**
+ * Saves the start that an untiered log has without its oldest segment. Tiering may be enabled before the next checkpoint, or while this broker
+ * is down, and the removed offsets would then count as a gap. Resolves to false if the segment stays.
+ */
+async function saveNextStart(
+  { partition, directory: { checkpoints } }: RetainedPartition,
+  { endOffset, mayRemove }: { readonly endOffset: number; readonly mayRemove: () => boolean },
+): Promise<boolean> {
+  const { topicName: topic, index, log } = partition
+  const { remoteStarts } = checkpoints
+  const offset = log.retainedSegments[1]?.baseOffset
+  if (offset === undefined || offset > endOffset) return false
+  checkpoints.noteRemoteStart({ topic, partition: index }, offset)
+  try {
+    await remoteStarts.flush()
+  } catch (error) {
+    // Retention must work on a full disk. The periodic checkpoint retries, and logs the error.
+    if (!(error instanceof DiskError)) throw error
+  }
+  if (mayRemove()) return true
+  if (remoteStarts.get(topic, index) === offset) remoteStarts.set(topic, index, partition.logStartOffset)
+  return false
 }
 
 function queueOf({ partition }: RetainedPartition): Queue {
