@@ -32,14 +32,12 @@ export class ManifestRepair {
    * not know that any more.
    */
   async withoutExpired(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
-    let low = 0
-    let high = segments.length
-    while (low < high) {
-      const middle = low === 0 ? 0 : (low + high) >>> 1
-      if (await this.#isThere(segments[middle]!)) high = middle
-      else low = middle + 1
-    }
-    return segments.slice(low)
+    if (segments.length === 0 || (await this.#isThere(segments[0]!))) return segments
+    // A later object may be lost, too, so a binary search could skip intact ones.
+    const names = new Set<string>()
+    for await (const page of this.#host.list()) for (const { key } of page) names.add(key)
+    const first = segments.findIndex(({ name }) => names.has(name))
+    return first < 0 ? [] : segments.slice(first)
   }
 
   /**

@@ -579,3 +579,13 @@ test('segments that an outdated manifest lists but disabled tiering has deleted 
   const listed = (await manifestIn(objects)).segments.map(({ name }) => name)
   assert.deepEqual([listed.length, await namesIn(objects)], [3, [...listed, MANIFEST_NAME]])
 })
+
+test('a leader that does not know the start keeps an intact segment between two missing ones', async () => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
+  const names = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))
+  await objects.delete([PREFIX + names[0], PREFIX + names[2]])
+  const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 4 })
+  Object.assign(remote.partition, { knownStartOffset: null })
+  assert.equal((await fixture.finished(remote.segments()))[0]!.startOffset, 1)
+})
