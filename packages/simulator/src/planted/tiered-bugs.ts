@@ -85,10 +85,4 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',
     edits: [COPY_AFTER_GAP],
   },
-  {
-    name: 'expired-segment-is-a-gap',
-    focus: 'packages/simulator/src/tiered-start.test.ts',
-    what: 'After a crash, segments that retention removed just before tiering was enabled count as a gap',
-    edits: [{ file: 'broker/src/partition/upkeep/log-retention.ts', from: 'if (movesStart &&', to: 'if (false &&' }],
-  },
 ]
