@@ -457,10 +457,12 @@ export class SimulatedCluster implements AsyncDisposable {
     machine.flipBit(path, bit)
     machine.damaged()
     this.#deaths.push({ id, power: true })
-    const damaged = disk.readFile(path).subarray(0, (bit >> 3) + 1)
+    // Only the bytes just before the bit are compared: another bit of the file may be flipped or restored meanwhile.
+    const around = (): Buffer => disk.readFile(path).subarray(Math.max(0, (bit >> 3) - 64), (bit >> 3) + 1)
+    const damaged = around()
     return () => {
       if (machine.disk !== disk || !disk.exists(path)) return
-      if (disk.readFile(path).subarray(0, damaged.length).equals(damaged)) machine.flipBit(path, bit)
+      if (around().equals(damaged)) machine.flipBit(path, bit)
     }
   }
 
