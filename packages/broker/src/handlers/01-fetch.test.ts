@@ -285,3 +285,18 @@ test('several partitions read from their files side by side are served as from m
   }
   await opened.world[Symbol.asyncDispose]()
 })
+
+test('a damaged log does not starve a later partition whose batch exceeds its limit', async () => {
+  const opened = await open({ partitions: 2 })
+  for (const partition of [0, 1]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
+  await using world = await opened.world.restart()
+  const client = await world.connect()
+  const asked = [{ partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }]
+  assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[0], []])
+  const file = world.disk.open('./data/t-0/00000000000000000000.log')
+  file.write(Buffer.alloc(20), 0)
+  file.close()
+  const [damaged, large] = await fetchMany(client, asked)
+  assert.equal(errorName(damaged!.errorCode), 'CORRUPT_MESSAGE')
+  assert.deepEqual(offsetsOf(large!), [0])
+})

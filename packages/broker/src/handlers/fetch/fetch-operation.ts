@@ -235,6 +235,7 @@ export class FetchOperation implements PartitionFetch {
     this.throttle?.begin()
     const due = partitions.due()
     let reading: Reading[] = []
+    let firstFileRead: SessionPartition | null = null
     for (const target of due) {
       // Reads of files run side by side as long as all of them fit into the limit, even if each brings its maximum.
       if (this.#readingBytes > 0 && this.#leftBytes <= 0) {
@@ -245,11 +246,13 @@ export class FetchOperation implements PartitionFetch {
       reading.push(result)
       if (result instanceof Promise) this.#readingBytes += Math.max(1, Math.min(target.asked.maxBytes, this.#leftBytes))
       else this.#add(result)
+      if (this.#readingBytes > 0) firstFileRead ??= target
     }
     if (this.#readingBytes > 0) await this.#finish(reading, due)
     else this.#results.push(...(reading as PartitionResult[]))
     if (this.#hasSkipped) await this.#readSkipped()
     this.isObserved = true
+    if (firstFileRead !== null && this.#hasNothing) await this.#readOversized(firstFileRead)
     // Only an incremental reply may leave out partitions, so only there can a partition be skipped.
     const atRest = incremental ? this.#results.filter((result) => isAtRest(this, result)) : []
     for (const { target } of atRest) partitions.rest(target)
@@ -313,6 +316,28 @@ export class FetchOperation implements PartitionFetch {
     this.#results = results
     this.#add(results[index])
     this.#hasSkipped = true
+  }
+
+  get #hasNothing(): boolean {
+    return this.#readBytes === 0 && !this.#hasSkipped && !this.#isLate
+  }
+
+  /**
+   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has failed, the
+   * later partitions are read again one by one. Otherwise a damaged log would starve those whose batches are larger than their limit.
+   */
+  async #readOversized(firstFileRead: SessionPartition): Promise<void> {
+    const results = [...this.#results]
+    const first = results.findIndex(({ target }) => target === firstFileRead)
+    for (let index = first + 1; index < results.length && this.#hasNothing; index++) {
+      const { target, response } = results[index]!
+      if (response.errorCode !== 0) continue
+      const reading = readPartition(this, target, this.#limitBytes)
+      target.listen()
+      results[index] = await reading
+      this.#results = results
+      this.#add(results[index]!)
+    }
   }
 
   #add({ lease }: PartitionResult): void {
