@@ -107,7 +107,7 @@ const BROKER: Sentences = {
   'max.connections': 'The largest number of open connections.',
   'max.connections.per.ip': 'The largest number of open connections from one address.',
   'max.connections.per.ip.overrides': 'Other limits for some addresses: address:limit.',
-  'max.incremental.fetch.session.cache.slots': 'The largest number of fetch sessions.',
+  'max.incremental.fetch.session.cache.slots': 'The maximum number of fetch sessions. Followers get at least 100.',
   'max.request.partition.size.limit': 'The largest number of partitions in one response to DescribeTopicPartitions.',
   'metadata.store':
     'Where cluster metadata is kept: "embedded" in this broker\'s data directory, or etcd://host:port,host:port/prefix.',

@@ -195,7 +195,8 @@ test('a follower’s session evicts the smallest consumer’s at once, and is ev
   assert.equal(refusal(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const third = follow(0, 1, 2)
   assert.equal(refusal(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
-  assert.equal(follow(0, 1, 2, 3).sessionId, 0, 'followers do not take each other’s while they are young')
+  // A follower evicts no young session of another follower: it exceeds the slots.
+  start(follow(0, 1, 2, 3).sessionId, -1)
   for (const epoch of [1, 2]) {
     time.advance(70_000)
     for (const { sessionId } of [first, second, third]) started(start(sessionId, epoch))
@@ -231,4 +232,10 @@ test('all sessions together have a bounded number of partitions, and room again 
   assert.equal(begun.at(-1), 0)
   start(begun[0]!, -1)
   assert.notEqual(started(start(0, 0, { partitions })).sessionId, 0)
+})
+
+test('a follower gets a session although no slots are configured, and a consumer does not', () => {
+  const { start, begin } = fixture(0)
+  assert.notEqual(started(start(0, 0, { isFollower: true, partitions: [partition(0)] })).sessionId, 0)
+  assert.equal(begin(0).sessionId, 0)
 })

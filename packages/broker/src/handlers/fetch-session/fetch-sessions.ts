@@ -41,6 +41,12 @@ export type SessionStart =
 /** Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS: a younger session is not evicted for one of the same kind. */
 const EVICTION_MS = 120_000
 
+/**
+ * A follower gets a session beyond the configured slots while there are fewer sessions than this. A coordinator without a broker session
+ * confirms its leadership by the order of the fetches in its followers' sessions.
+ */
+const FOLLOWER_SLOTS_MIN = 100
+
 export interface FetchSessionsOptions {
   readonly clock: Clock
   readonly random: Random
@@ -103,7 +109,7 @@ export class FetchSessions {
       epoch: 1,
     }
     for (const partition of request.partitions) session.partitions.ask(partition)
-    assert(this.#sessions.size < this.#options.slotsMax, 'There is room for a session')
+    assert(this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN), 'There is room for a session')
     this.#room.change(session.partitions.count)
     this.#sessions.set(session.id, session)
     return session
@@ -147,19 +153,18 @@ export class FetchSessions {
    * long, otherwise the least important one if the new session is more important. Returns false if there is no such session.
    */
   #makeRoom(request: FetchSessionRequest): boolean {
-    while (!this.#hasRoomFor(request)) {
+    while (!this.#hasRoomFor(request, this.#options.slotsMax)) {
       const [leastUsed] = this.#sessions.values()
       const isStale = leastUsed !== undefined && this.#isPast(leastUsed.lastUsedMs)
       const victim = isStale ? leastUsed : this.#leastImportantFor(request)
-      if (victim === null) return false
+      if (victim === null) return request.isFollower && this.#hasRoomFor(request, FOLLOWER_SLOTS_MIN)
       this.#end(victim)
     }
     return true
   }
 
-  #hasRoomFor({ partitions }: FetchSessionRequest): boolean {
-    const isFull = this.#sessions.size >= this.#options.slotsMax
-    return !isFull && !this.#room.isFull(partitions.length)
+  #hasRoomFor({ partitions }: FetchSessionRequest, slots: number): boolean {
+    return this.#sessions.size < slots && !this.#room.isFull(partitions.length)
   }
 
   /**
