@@ -40,6 +40,8 @@ export interface LogOptions {
   readonly compactedOffset?: number
   /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is copied from there on again. */
   readonly lostSegment?: number | null
+  /** Another replica has the committed records, so recovery may truncate the log at any damaged batch. Default: false. */
+  readonly isReplicated?: boolean
   /**
    * Set if a write or sync failed when this process had the log open before: the synced offset at that time. A file in
    * the directory usually says the same, unless it could not be written; see files/failed-sync-file.ts.

@@ -347,6 +347,7 @@ export class LogOpener implements AsyncDisposable {
         cleanShutdown,
         ...offsets,
         lostSegment,
+        isReplicated: this.#hasOtherCandidates(replica),
         compactedOffset,
         rewriteFrom: failed?.log.settledOffset ?? null,
         journal: directory.journal,
@@ -382,8 +383,7 @@ export class LogOpener implements AsyncDisposable {
     this.#cut.delete(key)
     const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
     if (isWhole || this.#mayStartEmpty(replica)) return
-    const hasOthers = possibleLeaders(replica.image).some((id) => id !== this.#options.brokerId)
-    if (!hasOthers && logEndOffset > logStartOffset) return
+    if (!this.#hasOtherCandidates(replica) && logEndOffset > logStartOffset) return
     this.#cut.add(key)
     const known = durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'further, as the journal shows'
     throw new DiskError(`Records are gone: the log was durable ${known}, and ends at ${logEndOffset}`, 'EIO')
@@ -397,12 +397,16 @@ export class LogOpener implements AsyncDisposable {
     replica: Replica,
     log: { path: string; recoveryPoint: number; logStartOffset: number },
   ): number | null {
-    const { disk, brokerId } = this.#options
-    if (!possibleLeaders(replica.image).some((id) => id !== brokerId) || !disk.exists(log.path)) return null
+    const { disk } = this.#options
+    if (!this.#hasOtherCandidates(replica) || !disk.exists(log.path)) return null
     const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
     if (lost === null || this.#mayStartEmpty(replica)) return lost
     this.#cut.add(keyOfReplica(replica))
     throw new DiskError(`Records are gone: the segment with base offset ${lost} is missing`, 'ENOENT')
+  }
+
+  #hasOtherCandidates({ image }: Replica): boolean {
+    return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
   }
 
   /** The leader epoch in which the broker stopped, for a log that is opened for the first time since. */

@@ -114,6 +114,27 @@ test('a cut below the recovery point keeps a copy of the bytes and is logged', a
   assert.equal(one.logged('error').length, 1)
 })
 
+test('a wrong checksum below the recovery point truncates a replicated log, and costs the only copy no other batch', async () => {
+  const PRODUCER_ID_AT = 50
+  for (const isReplicated of [true, false]) {
+    const one = await DamagedLog.make()
+    one.damage(FIRST, (bytes) => flip(bytes, 4 * BATCH_BYTES + PRODUCER_ID_AT))
+    const log = await one.open({ recoveryPoint: 10, isReplicated })
+    assert.deepEqual([log.logEndOffset, one.kept.length], isReplicated ? [4, 1] : [10, 0])
+    const producerIds = log.producers.described().map(({ producerId }) => producerId)
+    if (isReplicated) assert.deepEqual(producerIds, [7])
+  }
+})
+
+test('a damaged base offset does not make a log longer, also in the last batch of a segment', async () => {
+  for (const segmentBytes of [1_000_000, 4 * BATCH_BYTES]) {
+    const one = await DamagedLog.make({ segmentBytes })
+    one.damage(FIRST, (bytes) => bytes.writeBigInt64BE(35n, 3 * BATCH_BYTES))
+    const log = await one.open({ recoveryPoint: 0 })
+    assert.deepEqual([await one.offsets(log), log.logEndOffset], [upTo(3), 3])
+  }
+})
+
 test('the segments behind damage are kept with it, as they are', async () => {
   const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
   const path = `${DIRECTORY}/00000000000000000004.log`

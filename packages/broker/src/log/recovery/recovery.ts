@@ -13,7 +13,8 @@
  * 2. If a segment does not begin where its predecessor ends, it is removed together with all later ones: the
  *    predecessor has lost batches that were never synced. Below the recovery point, and where the log is compacted,
  *    such a gap is no loss: Kafka's compaction leaves gaps. Ottla's compaction keeps the last batch of a segment.
- * 3. Checksums below the recovery point are not checked.
+ * 3. Checksums below the recovery point are checked only if another replica has the records. Otherwise one damaged
+ *    batch would cost all later ones.
  * 4. If the log ends below its recovery point, it is damaged, or the checkpoint belongs to another log. Then recovery
  *    checks all checksums. Gaps are still allowed as in 2, so that damage at the end of a compacted log does not remove
  *    the segments before it.
@@ -29,10 +30,12 @@ import type { Disk } from '@ottla/base/disk/disk.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import {
+  BATCH_OVERHEAD,
   batchBaseOffset,
   batchLastOffset,
   batchLastOffsetDelta,
   batchLeaderEpoch,
+  batchSize,
   checkCrc,
 } from '@ottla/protocol/records/batch.ts'
 import { syncOrNote } from '../files/failed-sync-file.ts'
@@ -71,6 +74,8 @@ export interface RecoveryOptions {
   readonly compactedOffset?: number
   /** See `LogOptions`. */
   readonly lostSegment?: number | null
+  /** See `LogOptions`. */
+  readonly isReplicated?: boolean
   readonly nowMs: number
   /** See `LogSettings`. */
   readonly isTiered: boolean
@@ -337,8 +342,13 @@ class Recovery {
     let endOffset = mark?.offset ?? segment.baseOffset
     const aborted: AbortedTransaction[] = []
     const range = { from, to: fileBytes, depth: 'whole' } as const
-    const position = await segment.scan(range, (buffer, at) => {
-      if (!isNextBatch(buffer, at, { endOffset, recoveryPoint: this.#recoveryPoint })) return false
+    const checkedOffset = this.#options.isReplicated === true ? 0 : this.#recoveryPoint
+    const nextSegmentOffset = this.#segments[this.#segments.indexOf(segment) + 1]?.baseOffset ?? -1
+    const position = await segment.scan(range, (buffer, at, batchPosition) => {
+      if (!isNextBatch(buffer, at, { endOffset, checkedOffset })) return false
+      const isLast = batchPosition + batchSize(buffer, at) === fileBytes
+      const nextOffset = isLast ? nextSegmentOffset : offsetAfter(buffer, at)
+      if (isMisplaced(buffer, at, { endOffset, nextOffset })) return false
       segment.add(indexedBatch(buffer, at), indexIntervalBytes)
       this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
       const ended = this.#derived.producers.applied(buffer, at, nowMs)
@@ -477,11 +487,27 @@ class Recovery {
 
 interface Expected {
   readonly endOffset: number
-  readonly recoveryPoint: number
+  /** Checksums are checked from this offset on. */
+  readonly checkedOffset: number
 }
 
 /** Offsets must increase. Gaps are allowed, because compaction leaves them. */
-function isNextBatch(buffer: Buffer, at: number, { endOffset, recoveryPoint }: Expected): boolean {
+function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: Expected): boolean {
   if (batchBaseOffset(buffer, at) < endOffset || batchLastOffsetDelta(buffer, at) < 0) return false
-  return batchLastOffset(buffer, at) < recoveryPoint || checkCrc(buffer, at)
+  return batchLastOffset(buffer, at) < checkedOffset || checkCrc(buffer, at)
+}
+
+/**
+ * Whether the batch follows a gap and overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
+ * a log that kept this batch would seem longer than the other replicas and win an election.
+ */
+function isMisplaced(buffer: Buffer, at: number, around: { endOffset: number; nextOffset: number }): boolean {
+  const { endOffset, nextOffset } = around
+  return batchBaseOffset(buffer, at) > endOffset && nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
+}
+
+/** The base offset of the next batch; −1 if its header is not in the buffer. */
+function offsetAfter(buffer: Buffer, at: number): number {
+  const next = at + batchSize(buffer, at)
+  return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : -1
 }
