@@ -305,7 +305,7 @@ test('the offsets that an operator has set are noted in the end, also if the log
   assert.equal(end(), null)
   assert.deepEqual(scene.told('A', 0, ['t']), [3, 't0'])
   assert.equal(scene.asked.length, 0, 'The state does not begin anew')
-  assert.equal(end(), 'NOT_COORDINATOR', 'The change is over')
+  assert.equal(end(), 'FENCED_STATE_EPOCH', 'The change is over')
 })
 
 test('a change whose end the log never takes is over', () => {

@@ -54,3 +54,19 @@ test('partitions that are younger than their group begin at their start, the oth
     [1, 0],
   ])
 })
+
+test('a change that a reloaded coordinator does not know does not block the next one', async () => {
+  const time = new FakeTime()
+  const epochs: number[] = []
+  const groups = {
+    ask: () => Promise.reject(new ProtocolError('FENCED_STATE_EPOCH')),
+    topic: { ledPartitionOf: () => ({}) },
+  }
+  const initialize = async (_: unknown, { stateEpoch }: { stateEpoch: number }) => void epochs.push(stateEpoch)
+  const offsets = new ShareOffsets({ groups, states: { initialize }, timers: time } as unknown as ShareOffsetsOptions)
+  const partitions = new Map([['t', new Set([0])]])
+  for (const stateEpoch of [2, 3])
+    offsets.initialize({ groupId: 'g', change: {}, stateEpoch, partitions, younger: new Map() })
+  await time.run(10_000)
+  assert.deepEqual(epochs, [2, 3])
+})

@@ -198,6 +198,8 @@ export class ShareOffsets implements Disposable {
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error
+        // The machine that began the change was unloaded. Later changes of the group wait for this one, so it must not be retried.
+        if (error.error === 'FENCED_STATE_EPOCH') return new ProtocolError('NOT_COORDINATOR')
         // A leader without a session rejects requests too. If it keeps the partition, its machine still waits for this end.
         const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
         if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error

@@ -50,8 +50,8 @@ export function beginAlteration(
 }
 
 /**
- * Partitions that have failed are initialized by the next heartbeat, unless they had a state before. Refuses with NOT_COORDINATOR if the
- * change is not under way any more: then nothing is noted, and the next heartbeat may begin the states anew.
+ * Partitions that have failed are initialized by the next heartbeat, unless they had a state before. Fails with FENCED_STATE_EPOCH,
+ * which must not be retried, if the change is no longer in progress: then nothing is stored, and the next heartbeat may start another.
  */
 export function endInitialization(
   context: ShareContext,
@@ -59,7 +59,7 @@ export function endInitialization(
   ticket: Ticket<null>,
 ): Step {
   if (context.soft.change !== change)
-    return step({ answers: [answerError(ticket, new ProtocolError('NOT_COORDINATOR'))] })
+    return step({ answers: [answerError(ticket, new ProtocolError('FENCED_STATE_EPOCH'))] })
   const { initializing, initialized, deleting } = context.state.stored
   const failed = without(without(asked, done), younger)
   const stored = {
