@@ -1,8 +1,10 @@
 /** A cluster with one tiered topic, for tests. */
+
 import { seededRandom } from '@ottla/base/random.ts'
 import { DELETED_PREFIX } from '@ottla/broker/log/diskless/reference.ts'
 import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
 import { ManifestObjects, type StoredManifest } from '@ottla/broker/log/remote/manifest-objects.ts'
+import { DESCRIPTOR_NAME } from '@ottla/broker/log/remote/topic-descriptor.ts'
 import type { Partition } from '@ottla/broker/partition/partition.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { createTopics } from '@ottla/client/admin.ts'
@@ -77,7 +79,9 @@ export async function manifestIn({ objects, time }: SimulatedCluster): Promise<{
   for (let after = ''; ; ) {
     const page = await time.until(objects.list('', { after }))
     if (page.length === 0) break
-    keys.push(...page.map(({ key }) => key).filter((one) => !one.startsWith(DELETED_PREFIX)))
+    keys.push(
+      ...page.map(({ key }) => key).filter((one) => !one.startsWith(DELETED_PREFIX) && !one.endsWith(DESCRIPTOR_NAME)),
+    )
     after = page.at(-1)!.key
   }
   const key = keys.find((one) => one.endsWith(`/${MANIFEST_NAME}`))

@@ -24,6 +24,7 @@ import { RemoteLog } from './remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote-records.ts'
 import { RemoteWriter } from './remote-writer.ts'
+import { TopicCatalog } from './topic-catalog.ts'
 
 export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, 'store' | 'stored'> {
   readonly store: ObjectStore
@@ -70,6 +71,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #timer: Timer | null = null
   #sweptMs = Number.NEGATIVE_INFINITY
   readonly #deletedTopics: DeletedTopics
+  readonly #catalog: TopicCatalog
   #isSweeping = false
   #isOver = false
 
@@ -79,6 +81,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#store = new TimedStore(store, options)
     this.#track(probeAtStartup(this.#store, options.logger))
     this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
+    this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
     const chunks = new ObjectChunks({
       store: { get: (key, range) => this.#shared.chunk(key, range) },
       bytesMax: cacheBytesMax,
@@ -160,6 +163,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     }
     this.#beginNext()
     this.#track(this.#shared.sweepIfDue())
+    this.#track(this.#catalog.syncIfDue())
     const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
     if (isController() && !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs) this.#track(this.#sweep())
   }

@@ -1,0 +1,172 @@
+/**
+ * The controller's task that keeps the descriptor of each tiered topic (log/remote/topic-descriptor.ts) equal to the metadata. It deletes
+ * nothing: the descriptor of a topic that is gone is marked as removed, and is deleted with the topic's other objects.
+ *
+ * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite
+ * its successor's descriptor.
+ */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import { type BrokerConfig, isTieringWanted, TopicConfig } from '../../config.ts'
+import type { TimedStore } from '../../log/remote/timed-store.ts'
+import {
+  DESCRIPTOR_NAME,
+  foldersIn,
+  formatDescriptor,
+  readDescriptor,
+  type TopicDescriptor,
+} from '../../log/remote/topic-descriptor.ts'
+import type { MetadataImage, TopicImage, Uuid } from '../../metadata/image/metadata-image.ts'
+
+export interface TopicCatalogOptions {
+  readonly store: Pick<TimedStore, 'list' | 'get' | 'put' | 'isEnding'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly image: () => Pick<MetadataImage, 'clusterId' | 'topicsById' | 'controllerEpoch'>
+  readonly config: () => BrokerConfig
+  readonly isController: () => boolean
+  /** Whether the cluster has the topic now, or had it until a moment ago. Rejects if that is not certain. */
+  readonly hasTopic: (topicId: Uuid) => Promise<boolean>
+  /** Whether this broker may write now, as of a moment after the call. */
+  readonly mayWrite: () => Promise<boolean>
+}
+
+/** How soon a descriptor that was lost or overwritten is written again. */
+const AUDIT_INTERVAL_MS = 3_600_000
+const RETRY_MS = 30_000
+const DEFAULTED = [
+  'compression.type',
+  'local.retention.bytes',
+  'local.retention.ms',
+  'max.message.bytes',
+  'message.timestamp.type',
+  'retention.bytes',
+  'retention.ms',
+]
+const REMOVED = 'removed'
+
+export class TopicCatalog {
+  readonly #options: TopicCatalogOptions
+  /** By topic id: the `#stampOf` what the store has; null if that has to be read. */
+  readonly #stored = new Map<Uuid, string | null>()
+  #audited = { controllerEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
+  /** What the last complete run began with. */
+  #synced: { readonly topics: MetadataImage['topicsById']; readonly config: BrokerConfig } | null = null
+  #defaults: TopicDescriptor['defaults'] = {}
+  #notBeforeMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: TopicCatalogOptions) {
+    this.#options = options
+  }
+
+  /** Never rejects. */
+  async syncIfDue(): Promise<void> {
+    const { clock, image, config, isController, logger, store } = this.#options
+    const nowMs = clock.monotonicMs()
+    if (!isController() || nowMs < this.#notBeforeMs) return
+    const { controllerEpoch, topicsById: topics } = image()
+    const isAudited =
+      this.#audited.controllerEpoch === controllerEpoch && nowMs - this.#audited.atMs < AUDIT_INTERVAL_MS
+    const began = { topics, config: config() }
+    if (isAudited && this.#synced?.topics === topics && this.#synced.config === began.config) return
+    this.#notBeforeMs = Number.POSITIVE_INFINITY
+    this.#synced = null
+    try {
+      if (!isAudited) await this.#listStored()
+      if (!isAudited) this.#audited = { controllerEpoch, atMs: nowMs }
+      if (await this.#syncAll()) this.#synced = began
+      this.#notBeforeMs = this.#synced === null ? clock.monotonicMs() + RETRY_MS : nowMs
+    } catch (error) {
+      this.#notBeforeMs = clock.monotonicMs() + RETRY_MS
+      if (store.isEnding) return
+      logger.warn(
+        'Cannot write the names and settings of tiered topics to the object store, so disaster recovery would use outdated ones. Check the object store; the controller retries automatically',
+        { error },
+      )
+    }
+  }
+
+  async #listStored(): Promise<void> {
+    const { store, image } = this.#options
+    this.#stored.clear()
+    for await (const topicId of foldersIn(store, `${image().clusterId}/`)) this.#stored.set(topicId, null)
+  }
+
+  /** False if a descriptor is still outdated. */
+  async #syncAll(): Promise<boolean> {
+    const { image, config, isController } = this.#options
+    const plain = new TopicConfig(config(), new Map())
+    this.#defaults = Object.fromEntries(DEFAULTED.map((name) => [name, plain.text(name)!]))
+    const defaults = JSON.stringify(this.#defaults)
+    const tiered = image().topicsById.values().filter(isTiered).map(idOf)
+    let isComplete = true
+    // Known topics come first, so a recreated topic is described after its predecessor is marked.
+    for (const topicId of new Set([...this.#stored.keys(), ...tiered])) {
+      const stamp = this.#stampOf(topicId, defaults)
+      if (this.#stored.get(topicId) === stamp) continue
+      if (!isController()) return false
+      this.#stored.set(topicId, null)
+      if (!(await this.#sync(topicId))) isComplete = false
+      else if (stamp === REMOVED) this.#stored.delete(topicId)
+      else this.#stored.set(topicId, stamp)
+    }
+    return isComplete
+  }
+
+  /** Changes whenever the descriptor does. */
+  #stampOf(topicId: Uuid, defaults: string): string {
+    const topic = this.#options.image().topicsById.get(topicId)
+    return topic === undefined || !isTiered(topic) ? REMOVED : `${topic.revision} ${replicasOf(topic)} ${defaults}`
+  }
+
+  async #sync(topicId: Uuid): Promise<boolean> {
+    const { store, image, clock, hasTopic, mayWrite, isController } = this.#options
+    const folder = `${image().clusterId}/${topicId}/`
+    const found = await readDescriptor(store, folder)
+    const before = found?.descriptor ?? null
+    const topic = image().topicsById.get(topicId)
+    const wanted = this.#wanted(topic, before)
+    if (wanted === null || (before !== null && formatDescriptor(wanted).equals(formatDescriptor(before)))) return true
+    // The image may lack a new topic.
+    if (topic === undefined && (await hasTopic(topicId))) return false
+    if (!(await mayWrite()) || !isController()) return false
+    const content = bytesSource(formatDescriptor({ ...wanted, writtenMs: clock.wallMs() }))
+    const condition = found === null ? { onlyIfAbsent: true } : { ifMatch: found.version }
+    try {
+      await store.put(folder + DESCRIPTOR_NAME, content, condition)
+      return true
+    } catch (error) {
+      if (!hasFailed(error, 'precondition-failed') && !hasFailed(error, 'absent')) throw error
+      // The sweep deletes the folder of a deleted topic at the same time.
+      return wanted.state === REMOVED && (await readDescriptor(store, folder)) === null
+    }
+  }
+
+  #wanted(topic: TopicImage | undefined, before: TopicDescriptor | null): TopicDescriptor | null {
+    if (topic === undefined || !isTiered(topic)) return before && { ...before, state: REMOVED }
+    return {
+      name: topic.name,
+      state: 'active',
+      partitions: topic.partitions.length,
+      replicationFactor: replicasOf(topic),
+      configs: Object.fromEntries(topic.configs),
+      defaults: this.#defaults,
+      writtenMs: before?.writtenMs ?? 0,
+    }
+  }
+}
+
+function isTiered({ configs }: TopicImage): boolean {
+  return isTieringWanted(configs)
+}
+
+function idOf({ id }: TopicImage): Uuid {
+  return id
+}
+
+/** During a reassignment, those that it ends with. */
+function replicasOf({ partitions }: TopicImage): number {
+  const { replicas, removingReplicas = [] } = partitions[0]!
+  return replicas.length - removingReplicas.length
+}
