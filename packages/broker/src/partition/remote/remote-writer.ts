@@ -36,6 +36,9 @@ const VERIFY_INTERVAL_MS = 600_000
 const FAILURES_WITHOUT_BACKOFF = 3
 const SKIPPED_RUNS_MAX = 7
 
+/** As `sinceMs`: such records are merged at once, so that restarts and elections do not extend the time until they are recoverable. */
+const UNKNOWN_AGE = Number.NEGATIVE_INFINITY
+
 const NEVER = { leaderEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
 
 /** A closed segment of the log. */
@@ -66,7 +69,7 @@ export class RemoteWriter {
   #verified = NEVER
   #upload: Upload | null = null
   /** The active segment of a diskless partition, and since when this broker knows that it has records. */
-  #active = { baseOffset: -1, sinceMs: 0 }
+  #active: { readonly baseOffset: number; readonly sinceMs: number }
   /** The leader epoch in which the object store was emptied for a topic that is no longer tiered. */
   #emptiedIn = -1
   /** The last copy has failed because the object store lacks records of a diskless partition. */
@@ -74,6 +77,8 @@ export class RemoteWriter {
 
   constructor(remote: RemoteLog) {
     this.#remote = remote
+    const { activeBaseOffset, logEndOffset } = remote.partition.log
+    this.#active = { baseOffset: logEndOffset > activeBaseOffset ? activeBaseOffset : -1, sinceMs: UNKNOWN_AGE }
   }
 
   /**
@@ -121,11 +126,15 @@ export class RemoteWriter {
     if (!partition.rules.isDiskless) return
     const { activeBaseOffset, logEndOffset } = partition.log
     const nowMs = parts.clock.monotonicMs()
-    if (this.#active.baseOffset !== activeBaseOffset || logEndOffset === activeBaseOffset) {
+    const isEmpty = logEndOffset === activeBaseOffset
+    if (this.#active.baseOffset !== activeBaseOffset || isEmpty) {
       this.#active = { baseOffset: activeBaseOffset, sinceMs: nowMs }
-    } else if (nowMs - this.#active.sinceMs >= parts.mergeIntervalMs() && partition.log.canRoll) {
-      partition.log.roll()
     }
+    if (isEmpty) return
+    const isInherited =
+      partition.isLeader && partition.log.leaderEpochs.epochAt(activeBaseOffset) < partition.leaderEpoch
+    const sinceMs = isInherited ? UNKNOWN_AGE : this.#active.sinceMs
+    if (nowMs - sinceMs >= parts.mergeIntervalMs() && partition.log.canRoll) partition.log.roll()
   }
 
   async #verifyIfDue(leaderEpoch: number): Promise<void> {
