@@ -5,7 +5,9 @@
  * Some parts need each other. The part that is made first gets a function that finds the other one: partitions ask the
  * controller, for example, and the controller asks for replicas. No part calls such a function before all are made.
  */
+
 import { ByteBudget } from '@ottla/base/byte-budget.ts'
+import { randomUuid } from '@ottla/base/random.ts'
 import type { BrokerLife } from './broker-life.ts'
 import { BrokerLinks } from './broker-links.ts'
 import { BrokerListeners } from './broker-listeners.ts'
@@ -66,6 +68,8 @@ interface Basis {
   readonly storage: BrokerStorage
   readonly current: CurrentImage
   readonly brokerId: number
+  /** Identifies this process in the metadata. */
+  readonly incarnation: string
   readonly config: () => CurrentImage['config']
   readonly image: () => CurrentImage['image']
 }
@@ -126,7 +130,8 @@ export async function assemble(
   const current = new CurrentImage({ ...ports, config: storage.config })
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
-  const basis: Basis = { ports, life, storage, current, brokerId, config, image }
+  const incarnation = randomUuid(ports.random)
+  const basis: Basis = { ports, life, storage, current, brokerId, incarnation, config, image }
   const limits = new ConnectionLimits()
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
@@ -147,6 +152,7 @@ export async function assemble(
   const logs: Logs = makeLogs(basis, {
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
     hasTopic: async (topicId) => (await storage.store.read(topicKey(topicId))).entries.length > 0,
+    previousIncarnation: () => previousIncarnation,
     isController: () => controller.isActive,
     session: { isLive: () => session.isLive, confirm: () => confirmSession(brokerId, { store, watcher, session }) },
     ask: async (places, which) => {
@@ -177,6 +183,7 @@ export async function assemble(
   })
   const { partitions, remoteStorage } = logs
   const watcher = life.parts.use(await openWatcher(basis))
+  const previousIncarnation: string | undefined = watcher.image.brokers.get(brokerId)?.incarnation
   const controller = life.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
   const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => life.isStopping })
   const silentLeaders = new SilentLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
@@ -221,16 +228,17 @@ export async function assemble(
 }
 
 function makeLogs(
-  { ports, life, storage, brokerId, config, image }: Basis,
+  { ports, life, storage, brokerId, incarnation, config, image }: Basis,
   {
     makeRemoteStorage,
+    previousIncarnation,
     hasTopic,
     isController,
     session,
     ask,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<ObjectRemoteStorageOptions, 'hasTopic' | 'isController' | 'session' | 'ask'> & {
+    Pick<ObjectRemoteStorageOptions, 'hasTopic' | 'previousIncarnation' | 'isController' | 'session' | 'ask'> & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -276,6 +284,8 @@ function makeLogs(
       config,
       image,
       hasTopic,
+      incarnation,
+      previousIncarnation,
       isController,
       session,
       ask,

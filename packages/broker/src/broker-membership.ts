@@ -3,7 +3,6 @@
  * generation of their data. Each step needs the one before it.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
-import { randomUuid } from '@ottla/base/random.ts'
 import type { Assembly } from './broker-assembly.ts'
 import { endUse } from './broker-storage.ts'
 import type { RegisterBroker } from './metadata/commands/controller-client.ts'
@@ -60,12 +59,13 @@ export async function register(parts: Assembly): Promise<Registration> {
   return registration
 }
 
-function registrationOf({ ports, storage, brokerId, current, listeners, controlsAccess }: Assembly): RegisterBroker {
+function registrationOf(parts: Assembly): RegisterBroker {
+  const { ports, storage, brokerId, incarnation, current, listeners, controlsAccess } = parts
   const { directories } = storage
   const { config } = current
   return {
     id: brokerId,
-    incarnation: randomUuid(ports.random),
+    incarnation,
     rack: config.rack,
     listeners: config.listeners.map((listener, i) => ({
       name: listener.name,

@@ -245,7 +245,8 @@ test('the objects of a deleted topic go', async () => {
   const topics = [{ name: 't', topicId: ZERO_UUID }]
   assert.equal((await client.ask(DeleteTopics, 6, { topics, timeoutMs: 1000 })).responses[0]!.errorCode, 0)
   await world.time.run(10_000)
-  assert.deepEqual(await world.objects.list(''), [])
+  const folders = (await world.objects.list('')).map(({ key }) => key.split('/')[0])
+  assert.deepEqual(folders, ['leases'])
 })
 
 test('a record is found by its time in either tier', async () => {

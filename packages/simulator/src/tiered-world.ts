@@ -6,6 +6,7 @@ import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
 import { ManifestObjects, type StoredManifest } from '@ottla/broker/log/remote/manifest-objects.ts'
 import { DESCRIPTOR_NAME } from '@ottla/broker/log/remote/topic-descriptor.ts'
 import type { Partition } from '@ottla/broker/partition/partition.ts'
+import { LEASE_PREFIX } from '@ottla/broker/partition/remote/store-lease.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
@@ -68,6 +69,10 @@ export function numbers(count: number): string[] {
   return Array.from({ length: count }, (_, index) => `${index}`)
 }
 
+function hasRecords(key: string): boolean {
+  return !key.startsWith(DELETED_PREFIX) && !key.startsWith(LEASE_PREFIX) && !key.endsWith(DESCRIPTOR_NAME)
+}
+
 /** The manifest of the only partition in the object store, and the keys of all objects with records. Null if there is none. */
 export async function manifestIn({ objects, time }: SimulatedCluster): Promise<{
   readonly keys: readonly string[]
@@ -79,9 +84,7 @@ export async function manifestIn({ objects, time }: SimulatedCluster): Promise<{
   for (let after = ''; ; ) {
     const page = await time.until(objects.list('', { after }))
     if (page.length === 0) break
-    keys.push(
-      ...page.map(({ key }) => key).filter((one) => !one.startsWith(DELETED_PREFIX) && !one.endsWith(DESCRIPTOR_NAME)),
-    )
+    keys.push(...page.map(({ key }) => key).filter(hasRecords))
     after = page.at(-1)!.key
   }
   const key = keys.find((one) => one.endsWith(`/${MANIFEST_NAME}`))

@@ -175,7 +175,7 @@ test('the objects of a topic that is deleted while the object store is down go l
   cluster.objects.isDown = false
   assert.equal((await w.objects()).length, 4)
   await cluster.time.run(60_000)
-  assert.deepEqual(await cluster.time.until(cluster.objects.list('')), [])
+  assert.deepEqual(await cluster.time.until(cluster.objects.list(`${cluster.image.clusterId}/`)), [])
   await cluster.startBroker(controllerId)
 })
 

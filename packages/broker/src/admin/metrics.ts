@@ -21,7 +21,7 @@ import type { ObjectRemoteStorage } from '../partition/remote/remote-storage.ts'
 import type { LogCleaner } from '../partition/upkeep/log-cleaner.ts'
 import { journalMetrics } from './journal-metrics.ts'
 import { mirrorMetrics } from './mirror-metrics.ts'
-import { disklessMetrics, remoteMetrics } from './remote-metrics.ts'
+import { disklessMetrics, leaseMetrics, remoteMetrics } from './remote-metrics.ts'
 import { telemetryMetrics } from './telemetry-metrics.ts'
 
 export interface MetricSources {
@@ -33,7 +33,7 @@ export interface MetricSources {
     readonly outcomes: Readonly<Record<'logins' | 'refusedLogins' | 'refused', Counter>>
   }
   readonly fetchSessions: FetchSessions
-  readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects'> | null
+  readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects' | 'holdsLease'> | null
   readonly groups: GroupCoordinator
   readonly mirrors: () => Iterable<DescribedMirror>
   readonly late: LateParts
@@ -130,6 +130,7 @@ export function metricsText(sources: MetricSources): string {
     telemetryMetrics(sources.late.clientTelemetry.made),
     diskMetrics(partitions, sources.isCordoned),
     remoteMetrics(partitions.all()),
+    leaseMetrics(sources.remoteStorage),
     disklessMetrics(sources.remoteStorage?.sharedObjects ?? null),
   ].join('')
 }

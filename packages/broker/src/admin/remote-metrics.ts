@@ -10,6 +10,12 @@ type Figure = keyof RemoteFigures
 type SharedObjects = ObjectRemoteStorage['sharedObjects']
 
 /** Empty on a broker without an object store. */
+export function leaseMetrics(storage: Pick<ObjectRemoteStorage, 'holdsLease'> | null): string {
+  if (storage === null) return ''
+  return gauge('ottla_remote_lease_held', 'Whether this broker may upload and delete', storage.holdsLease ? 1 : 0)
+}
+
+/** Empty on a broker without an object store. */
 export function disklessMetrics(objects: SharedObjects | null): string {
   if (objects === null) return ''
   const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep

@@ -11,6 +11,7 @@ export const REMOTE_PROBES = {
     'remote.comparison-timed-out',
     'remote.log-restored-from-bucket',
     'remote.follower-starts-from-bucket',
+    'remote.lease-in-use',
     'remote.fetch',
     'remote.retention',
     'remote.deletion-begun',

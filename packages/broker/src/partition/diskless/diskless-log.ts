@@ -23,7 +23,7 @@ export interface DisklessParts extends RemoteParts {
   readonly writer: ObjectWriter
 }
 
-type Copies = Pick<RemoteLog, 'readCopy' | 'tell'>
+type Copies = Pick<RemoteLog, 'reader' | 'errors'>
 
 export class DisklessLog implements DisklessRecords {
   readonly #partition: DisklessPartition
@@ -70,7 +70,7 @@ export class DisklessLog implements DisklessRecords {
     try {
       return await this.#read(request)
     } catch (error) {
-      const copy = hasFailed(error, 'absent') ? await this.#remote.readCopy(request) : null
+      const copy = hasFailed(error, 'absent') ? await this.#remote.reader.readCopy(request) : null
       if (copy !== null) return copy
       throw this.#told(error)
     }
@@ -119,7 +119,7 @@ export class DisklessLog implements DisklessRecords {
   async #copyOf(reference: Buffer): Promise<Buffer | null> {
     const offset = batchBaseOffset(reference, 0)
     const asked = { offset, maxBytes: 1, minOneBatch: true, maxOffset: batchLastOffset(reference, 0) + 1 }
-    const lease = await this.#remote.readCopy(asked)
+    const lease = await this.#remote.reader.readCopy(asked)
     try {
       return lease === null || lease.bytes === 0 ? null : Buffer.concat(lease.parts)
     } finally {
@@ -131,7 +131,7 @@ export class DisklessLog implements DisklessRecords {
     const isOfStore = error instanceof ObjectStoreError || error instanceof CorruptLogError
     if (!isOfStore) return error
     const { topicName, index } = this.#partition
-    this.#remote.tell(error)
+    this.#remote.errors.log(error)
     const reason = `Cannot read the records of "${topicName}-${index}" from the object store: ${error.message}`
     return new RemoteLogError(reason, { cause: error })
   }

@@ -14,6 +14,7 @@ import { type AskLeaders, ObjectSweep, QUARANTINE_MS } from './object-sweep.ts'
 const OWN = 1
 const WRITER = 'AAAAAAAAAAAAAAAAAAAAAA'
 const OTHER = 'BAAAAAAAAAAAAAAAAAAAAA'
+const PREVIOUS = 'PAAAAAAAAAAAAAAAAAAAAA'
 const ROUND_MS_MAX = 60_000
 
 /** Two diskless partitions and an ordinary one. What their leaders answer is the test's to set. */
@@ -46,6 +47,7 @@ async function world() {
       logger,
       brokerId: OWN,
       writer: () => (now.hasWriter ? writer : null),
+      previousWriter: () => PREVIOUS,
       image: () => image,
       isController: () => true,
       session: { isLive: () => now.isLive, confirm: async () => now.isLive && now.isRegistered },
@@ -111,6 +113,13 @@ test('a log that has become shorter in an unclean election does not hold up the 
   assert.equal(await w.sweep.run(), false)
   w.starts.splice(0, 2, 7, 7)
   assert.equal(await w.sweep.run(), true)
+})
+
+test('what a restart leaves is quarantined without a warning', async () => {
+  const w = await world()
+  await w.put(0, { id: PREVIOUS })
+  assert.equal(await w.sweep.run(), true)
+  assert.deepEqual([w.sweep.stats.quarantinedObjects, w.logger.lines.map(({ level }) => level)], [1, ['info']])
 })
 
 test('objects of other processes and of removed brokers are deleted after a quarantine that survives restarts', async () => {

@@ -31,6 +31,11 @@ export const QUARANTINE_MS = 3 * 24 * 3_600_000
 /** In one log line. */
 const NAMED_PARTITIONS_MAX = 10
 
+const LEFT_BY_RESTART =
+  'Quarantined diskless objects of the previous process that no partition refers to; they will be deleted in three days'
+const UNKNOWN_WRITER =
+  'Quarantined diskless objects of an unknown process that no partition refers to; they will be deleted in three days. After several restarts or the removal of a broker there is nothing to do. If a backup was restored, they may hold newer records: restore a newer backup, or copy them'
+
 export interface Place {
   readonly topicId: Uuid
   readonly index: number
@@ -57,6 +62,8 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly brokerId: number
   /** What this process writes; null if it has written nothing yet. */
   readonly writer: () => { readonly id: Uuid; readonly settledNumber: number } | null
+  /** The writer of the process that this one has succeeded in the metadata. A restart leaves some of its objects. */
+  readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
   readonly session: SweepSession
@@ -246,15 +253,13 @@ export class ObjectSweep {
     { id, objects, bytes }: FoundWriter,
     { brokerId, before, after }: { readonly brokerId: number; readonly before: Ledger; readonly after: Ledger },
   ): void {
-    const { logger, image, probes } = this.#options
+    const { logger, image, probes, previousWriter } = this.#options
     const fields = { prefix: writerPrefix(image().clusterId, { brokerId, writer: id }), objects, bytes }
     const entry = after.quarantined.get(id)
     if (entry !== undefined && entry.sinceMs !== before.quarantined.get(id)?.sinceMs) {
       probes?.reach('diskless.objects-quarantined')
-      logger.warn(
-        'Quarantined diskless objects of another process that no partition refers to; they will be deleted in three days. After a restart there is nothing to do. If a backup was restored, they may hold newer records: restore a newer backup, or copy them. If a copy of this cluster uses the same object.store, stop it',
-        fields,
-      )
+      if (id === previousWriter()) logger.info(LEFT_BY_RESTART, fields)
+      else logger.warn(UNKNOWN_WRITER, fields)
     } else if (after.deleted.get(id) !== before.deleted.get(id)) {
       logger.info('Deleting diskless objects whose quarantine has ended', fields)
     }

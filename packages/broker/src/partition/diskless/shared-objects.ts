@@ -5,7 +5,7 @@
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { type Random, randomUuid } from '@ottla/base/random.ts'
+import type { Random } from '@ottla/base/random.ts'
 import { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../../config.ts'
@@ -15,10 +15,16 @@ import { ObjectWriter } from '../../log/diskless/object-writer.ts'
 import { type BatchPlace, objectKey, objectPrefix } from '../../log/diskless/reference.ts'
 import { CHUNK_BYTES } from '../../log/remote/object-chunks.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
+import type { Uuid } from '../../metadata/image/metadata-image.ts'
+import { processIdOf } from '../remote/store-lease.ts'
 import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
 
-export interface SharedObjectsOptions extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax'> {
+export interface SharedObjectsOptions
+  extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax' | 'previousWriter'> {
   readonly store: TimedStore
+  readonly incarnation: Uuid
+  /** Of the process that the metadata had under this broker's id before. */
+  readonly previousIncarnation: () => Uuid | undefined
   readonly timers: Timers
   readonly random: Random
   readonly disk: Disk
@@ -57,7 +63,12 @@ export class SharedObjects implements AsyncDisposable {
     // A round waits for the next merge, and then for retention to delete the references. Twice that is overdue.
     const roundMsMax = (): number =>
       2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
-    this.#sweep = new ObjectSweep({ ...options, deleted: this.deleted, writer: () => this.#writer, roundMsMax })
+    const previousWriter = (): Uuid | null => {
+      const incarnation = options.previousIncarnation()
+      return incarnation === undefined ? null : processIdOf(incarnation)
+    }
+    const writers = { writer: () => this.#writer, previousWriter }
+    this.#sweep = new ObjectSweep({ ...options, ...writers, deleted: this.deleted, roundMsMax })
   }
 
   /** For the metrics. `writer` is null without diskless partitions. */
@@ -67,11 +78,11 @@ export class SharedObjects implements AsyncDisposable {
 
   /** Made when it is first needed: most brokers have no diskless topic. */
   get writer(): ObjectWriter {
-    const { config, random, image, cacheBytesMax, stored } = this.#options
+    const { config, incarnation, image, cacheBytesMax, stored } = this.#options
     this.#writer ??= new ObjectWriter({
       ...this.#options,
       clusterId: () => image().clusterId,
-      writer: randomUuid(random),
+      writer: processIdOf(incarnation),
       intervalMs: () => config().int('diskless.upload.interval.ms'),
       objectBytesMax: () => config().int('diskless.upload.bytes'),
       uploadsMax: UPLOADS_MAX,

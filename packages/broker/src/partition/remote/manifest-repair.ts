@@ -4,6 +4,7 @@ import type { ManifestObjects } from '../../log/remote/manifest-objects.ts'
 import { chainFrom, segmentInName } from '../../log/remote/object-names.ts'
 import { type RemoteSegment, segmentsBelow } from '../../log/remote/remote-segments.ts'
 import type { NamedObject } from './quarantine.ts'
+import { placeOf } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 
@@ -51,7 +52,7 @@ export class ManifestRepair {
     if (knownStartOffset === null || last.endOffset <= knownStartOffset || (await this.#isThere(last))) return false
     this.#host.parts.logger.warn(
       'The last segment in the manifest of a partition does not exist: the manifest is rebuilt from the objects and the log. Find out what has changed the bucket',
-      { ...this.#place, firstOffset: last.startOffset, endOffset: last.endOffset },
+      { ...placeOf(this.#host.partition), firstOffset: last.startOffset, endOffset: last.endOffset },
     )
     return true
   }
@@ -91,7 +92,7 @@ export class ManifestRepair {
     this.#host.parts.probes?.reach('manifest.recovered')
     this.#host.parts.logger.warn(
       'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Find out what has changed the bucket',
-      { ...this.#place, firstOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset },
+      { ...placeOf(this.#host.partition), firstOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset },
     )
     return offset === endOffset ? [...segments, ...chain] : chain
   }
@@ -123,11 +124,7 @@ export class ManifestRepair {
     this.#host.parts.probes?.reach('manifest.truncated')
     this.#host.parts.logger.error(
       'The object store has other records than the leader at these offsets, as after an unclean election or a restore. They are quarantined for three days: to read them, see "Quarantine" in the manual',
-      { ...this.#place, firstOffset: removed[0]!.startOffset, endOffset: last.endOffset, key },
+      { ...placeOf(this.#host.partition), firstOffset: removed[0]!.startOffset, endOffset: last.endOffset, key },
     )
-  }
-
-  get #place(): { readonly topic: string; readonly partition: number } {
-    return { topic: this.#host.partition.topicName, partition: this.#host.partition.index }
   }
 }

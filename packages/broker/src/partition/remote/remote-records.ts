@@ -97,16 +97,8 @@ export interface LogDoubt {
   compareSoon(): void
 }
 
-/** All calls reject with RemoteLogError while the object store, or the leader, does not say what is there. */
-export interface RemoteRecords {
-  readonly figures: RemoteFigures
-  /** Why the leader could not copy or delete when it last tried; null if it could. */
-  readonly trouble: Error | null
-  /** Whether this replica knows what the object store has in this leader epoch. */
-  readonly isKnown: boolean
-  readonly comparison: LogDoubt
-  /** Tiering was enabled or disabled: work in flight changes nothing from now on. */
-  close(): void
+/** Rejects as `RemoteRecords`. */
+export interface RemoteReads {
   /** As `Log.read`, from an offset below the start of the log. LATE_LEASE: the object store needs longer. */
   read(request: ReadRequest): Promise<ReadLease>
   /** As `Log.abortedTransactions`, for records that were read here. */
@@ -115,6 +107,19 @@ export interface RemoteRecords {
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
   /** As `Log.maxTimestampOffset`, of the records below the start of the log. */
   maxTimestampOffset(): Promise<TimestampOffset | null>
+}
+
+/** All calls reject with RemoteLogError while the object store, or the leader, does not say what is there. */
+export interface RemoteRecords {
+  readonly figures: RemoteFigures
+  /** Why the leader could not copy or delete when it last tried; null if it could. */
+  readonly trouble: Error | null
+  /** Whether this replica knows what the object store has in this leader epoch. */
+  readonly isKnown: boolean
+  readonly comparison: LogDoubt
+  readonly reader: RemoteReads
+  /** Tiering was enabled or disabled: work in flight changes nothing from now on. */
+  close(): void
   /** All records of the local log below this offset are in the object store. */
   copiedEndOffset(): Promise<number>
   /** What a log that begins at about this offset has to know; null if the object store has nothing below it. */

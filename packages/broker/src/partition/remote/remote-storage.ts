@@ -12,7 +12,6 @@ import type { ReadRequest } from '../../log/log.ts'
 import { RemoteLogError } from '../../log/log-errors.ts'
 import { ObjectChunks } from '../../log/remote/object-chunks.ts'
 import { probeAtStartup } from '../../log/remote/startup-probe.ts'
-import { TimedStore } from '../../log/remote/timed-store.ts'
 import type { OpenSegments } from '../../log/segment/open-segments.ts'
 import { hasChapters } from '../../metadata/image/features.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
@@ -20,6 +19,7 @@ import { DisklessLog } from '../diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from '../diskless/shared-objects.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { DeletedTopics } from './deleted-topics.ts'
+import { FencedStore } from './fenced-store.ts'
 import { RemoteLog } from './remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote-records.ts'
@@ -44,6 +44,7 @@ const SOON_MS = 1000
 const SWEEP_INTERVAL_MS = 600_000
 /** Parts of uploads that did not end are removed after this time. No upload lasts so long. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
+const LEASE_WARNING_INTERVAL_MS = 600_000
 
 interface Work {
   readonly partition: TieredPartition
@@ -57,7 +58,7 @@ interface Work {
 
 export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #options: ObjectRemoteStorageOptions
-  readonly #store: TimedStore
+  readonly #store: FencedStore
   readonly #parts: RemoteParts
   readonly #works = new WeakMap<TieredPartition, Work>()
   /** What is due and has not begun, in order. */
@@ -72,13 +73,16 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #sweptMs = Number.NEGATIVE_INFINITY
   readonly #deletedTopics: DeletedTopics
   readonly #catalog: TopicCatalog
+  /** At the last call of `look`. */
+  #heldLease = false
+  #leaseWarnedMs = Number.NEGATIVE_INFINITY
   #isSweeping = false
   #isOver = false
 
   constructor(options: ObjectRemoteStorageOptions) {
     this.#options = options
     const { store, cacheBytesMax, config } = options
-    this.#store = new TimedStore(store, options)
+    this.#store = new FencedStore(store, { ...options, intervalMs: () => this.#intervalMs })
     this.#track(probeAtStartup(this.#store, options.logger))
     this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
     this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
@@ -89,7 +93,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       waitingMax: config().int('remote.log.reader.max.pending.tasks'),
     })
     const stored = (key: string, parts: readonly Buffer[]): void => chunks.keep(key, parts)
-    this.#shared = new SharedObjects({ ...options, store: this.#store, stored })
+    const session = { ...options.session, isLive: () => this.holdsLease && options.session.isLive() }
+    this.#shared = new SharedObjects({ ...options, store: this.#store, stored, session })
     this.#parts = {
       ...options,
       store: this.#store,
@@ -123,6 +128,11 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return { remote, diskless }
   }
 
+  /** See store-lease.ts. */
+  get holdsLease(): boolean {
+    return this.#store.lease.isHeld
+  }
+
   get sharedObjects(): SharedObjects['figures'] {
     return this.#shared.figures
   }
@@ -151,10 +161,14 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   look(): void {
     const { clock, partitions, isController, probes } = this.#options
     this.#configure()
+    this.#track(this.#refreshLease())
+    const hasAcquired = this.holdsLease && !this.#heldLease
+    this.#heldLease = this.holdsLease
     const nowMs = clock.monotonicMs()
     for (const partition of partitions()) {
       const work = this.#works.get(partition)
       if (work === undefined || this.#busy.has(partition)) continue
+      if (hasAcquired && work.remote.trouble !== null) work.dueMs = nowMs
       if (!partition.isLeader) {
         work.writer.rollInTime()
         continue
@@ -163,9 +177,21 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     }
     this.#beginNext()
     this.#track(this.#shared.sweepIfDue())
-    this.#track(this.#catalog.syncIfDue())
+    if (this.holdsLease) this.#track(this.#catalog.syncIfDue())
     const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
-    if (isController() && !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs) this.#track(this.#sweep())
+    const isDue = !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs
+    if (isDue && isController() && this.holdsLease) this.#track(this.#sweep())
+  }
+
+  async #refreshLease(): Promise<void> {
+    const { clock, logger } = this.#options
+    try {
+      await this.#store.lease.refreshIfDue()
+    } catch (error) {
+      if (this.#isOver || clock.monotonicMs() - this.#leaseWarnedMs < LEASE_WARNING_INTERVAL_MS) return
+      this.#leaseWarnedMs = clock.monotonicMs()
+      logger.warn('Cannot renew the lease on the object store: retrying. If this lasts, check the store', { error })
+    }
   }
 
   async #runSoon(partition: TieredPartition): Promise<void> {
@@ -230,7 +256,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     remote.trouble = error as Error
     // Leaders change, and logs are cut.
     if (error instanceof RemoteLogError) return
-    if (error instanceof ObjectStoreError) return remote.tell(error)
+    if (error instanceof ObjectStoreError) return remote.errors.log(error)
     const { topicName: topic, index } = partition
     this.#options.logger.error('Cannot copy a partition to the object store: trying again', {
       topic,

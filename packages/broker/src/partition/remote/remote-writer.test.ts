@@ -78,7 +78,7 @@ async function leader(
     fixture,
     remote,
     run: () => fixture.finished(writer.run()),
-    read: (offset: number) => remote.read({ offset, maxOffset: 99, maxBytes: 1000, minOneBatch: true }),
+    read: (offset: number) => remote.reader.read({ offset, maxOffset: 99, maxBytes: 1000, minOneBatch: true }),
   }
 }
 
@@ -279,30 +279,6 @@ test('an upload after DeleteRecords leaves no gap in the manifest', async () => 
   assert.deepEqual([listed[0], (await namesIn(objects)).length], [[3], 2])
 })
 
-test('a cluster takes its manifest back from a copy of itself, and the copy yields', async () => {
-  const objects = new MemoryObjectStore()
-  const original = await leader(objects, { leaderEpoch: 2, segments: 2 })
-  const copy = await leader(objects, { leaderEpoch: 1, segments: 2 })
-  for (const {
-    remote: { partition },
-  } of [original, copy]) {
-    Object.assign(partition, {
-      needsEpochAbove: (epoch: number) => Object.assign(partition, { leaderEpoch: epoch + 1 }),
-    })
-  }
-  await original.run()
-  await assert.rejects(copy.run(), RemoteLogError)
-  await copy.run()
-  await appendOne(original)
-  await assert.rejects(original.run(), RemoteLogError)
-  await original.run()
-  const manifest = await manifestIn(objects)
-  assert.deepEqual([manifest.leaderEpoch, manifest.segments.length], [4, 3])
-  await appendOne(copy)
-  for (let count = 0; count < 2; count++) await assert.rejects(copy.run(), RemoteLogError)
-  assert.deepEqual([await manifestIn(objects), copy.remote.partition.leaderEpoch], [manifest, 3])
-})
-
 test('a reader does not wait for a slow store, and finds the records with its next fetch', async () => {
   const objects = new MemoryObjectStore()
   const copying = await leader(objects, { leaderEpoch: 1, segments: 2 })
@@ -368,7 +344,7 @@ test('what was aborted is known for records of several objects and of the log', 
   await fixture.finished(log.changes.removeOldest(1))
   while (log.logStartOffset < 5) await fixture.finished(log.changes.removeOldest(5))
   const aborted = async (from: number, to: number) =>
-    (await fixture.finished(remote.abortedTransactions(from, to)))!.map(({ producerId }) => producerId)
+    (await fixture.finished(remote.reader.abortedTransactions(from, to)))!.map(({ producerId }) => producerId)
   assert.deepEqual(await aborted(0, 7), [1, 2, 3])
   assert.deepEqual(await aborted(2, 5), [1, 2])
   assert.deepEqual(await aborted(0, 1), [])
@@ -537,7 +513,7 @@ test('the newest record by time is known where an unclean election has cut off a
   await next.run()
   const { log } = next.remote.partition
   while (log.logStartOffset < 4) await next.fixture.finished(log.changes.removeOldest(4))
-  const newest = () => next.fixture.finished(next.remote.maxTimestampOffset())
+  const newest = () => next.fixture.finished(next.remote.reader.maxTimestampOffset())
   assert.deepEqual(await newest(), { offset: 1, timestamp: 500 })
   Object.assign(next.remote.partition, { logStartOffset: 2 })
   assert.deepEqual(await newest(), { offset: 2, timestamp: 300 })

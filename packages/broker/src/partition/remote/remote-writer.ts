@@ -466,9 +466,15 @@ export class RemoteWriter {
 
   /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A chapter has none. */
   #isDeleted(name: string): boolean {
-    const { rules } = this.#remote.partition
-    if (rules.remote === null || parseObjectName(name)?.kind === 'chapter') return true
-    return this.#remote.isDeletedBelow(segmentInName(name)?.endOffset ?? Number.POSITIVE_INFINITY)
+    const { partition, parts } = this.#remote
+    const { remote, retention } = partition.rules
+    if (remote === null || parseObjectName(name)?.kind === 'chapter') return true
+    const segment = segmentInName(name)
+    if (segment === null || segment.endOffset > partition.logStartOffset) return false
+    // The quarantine restarts with each leader epoch, so it may never end.
+    const isExpired =
+      retention.retentionMs >= 0 && parts.clock.wallMs() - segment.retentionTimeMs > retention.retentionMs
+    return isExpired || segment.endOffset > this.#remote.inheritedStartOffset
   }
 
   /** `remote.storage.enable=false` with `remote.log.delete.on.disable=true`: the log has all that is left. */

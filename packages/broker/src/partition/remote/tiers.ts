@@ -99,24 +99,24 @@ export class Tiers {
 
   /** As `Log.read`, for readers that are no followers. */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
-    if (this.isRemote(request.offset)) return this.#remoteOrThrow().read(request)
+    if (this.isRemote(request.offset)) return this.#remoteOrThrow().reader.read(request)
     if (!this.#partition.rules.isDiskless) return this.#log.read(request)
     return this.#disklessOrThrow().read(request)
   }
 
   /** As `Log.abortedTransactions`, from an offset that is remote. */
   abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
-    return this.#remoteOrThrow().abortedTransactions(from, to)
+    return this.#remoteOrThrow().reader.abortedTransactions(from, to)
   }
 
   async offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {
     const hasRemote = this.isRemote(this.startOffset)
-    const found = hasRemote ? await this.#remoteOrThrow().offsetForTimestamp(timestamp) : null
+    const found = hasRemote ? await this.#remoteOrThrow().reader.offsetForTimestamp(timestamp) : null
     return found ?? (await this.#log.offsetForTimestamp(timestamp, this.#load))
   }
 
   async maxTimestampOffset(): Promise<TimestampOffset | null> {
-    const remote = this.isRemote(this.startOffset) ? await this.#remoteOrThrow().maxTimestampOffset() : null
+    const remote = this.isRemote(this.startOffset) ? await this.#remoteOrThrow().reader.maxTimestampOffset() : null
     const local = await this.#log.maxTimestampOffset(this.#load)
     return remote !== null && remote.timestamp >= (local?.timestamp ?? -1) ? remote : local
   }

@@ -1,0 +1,79 @@
+/** Logs the errors of one partition in the object store, at a limited rate, and translates them for readers. */
+import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
+import { ManifestError } from '../../log/remote/manifest.ts'
+import type { RemoteParts } from './remote-parts.ts'
+import type { TieredPartition } from './remote-records.ts'
+import { LeaseError } from './store-lease.ts'
+
+/** Between two log lines about one partition. */
+const LOG_INTERVAL_MS = 60_000
+
+const FULL =
+  'The object store has no room: old segments of a partition stay on the disks of the brokers. Make room there, or lower retention.ms; then copying goes on by itself'
+const UNUSABLE =
+  'Records of a partition in the object store cannot be used now: trying again. If this lasts, look at the store and its settings'
+
+const GAP =
+  'Records of a partition are in neither tier: consumers stop there, and nothing more is uploaded. Check "object.store", and restore the objects or the manifest. If they are lost, delete the records below endOffset'
+
+/** Offsets of the partition are in neither tier. */
+export class GapError extends RemoteLogError {}
+
+export class RemoteErrors {
+  readonly #partition: TieredPartition
+  readonly #parts: RemoteParts
+  readonly #loggedMs = { warn: Number.NEGATIVE_INFINITY, error: Number.NEGATIVE_INFINITY }
+
+  constructor(partition: TieredPartition, parts: RemoteParts) {
+    this.#partition = partition
+    this.#parts = parts
+  }
+
+  /** Logs the gap, and returns the error for the caller. */
+  gap(range: { readonly firstOffset: number; readonly endOffset: number }): RemoteLogError {
+    const { firstOffset, endOffset } = range
+    this.#report('error', GAP, range)
+    return new GapError(
+      `The object store has no manifest of "${nameOf(this.#partition)}" that lists the offsets from ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
+    )
+  }
+
+  /** Turns the errors of the store into RemoteLogError, and logs them now and then. */
+  async translated<T>(run: () => Promise<T>): Promise<T> {
+    try {
+      return await run()
+    } catch (error) {
+      // Other errors pass with the next leader, or were logged.
+      const isOfStore = [ObjectStoreError, ManifestError, CorruptLogError].some((kind) => error instanceof kind)
+      if (!isOfStore) throw error
+      this.log(error as Error)
+      const reason = `Cannot read "${nameOf(this.#partition)}" from the object store: ${(error as Error).message}`
+      throw new RemoteLogError(reason, { cause: error })
+    }
+  }
+
+  log(error: Error): void {
+    // The lease logs its own state.
+    if (error instanceof LeaseError) return
+    this.#report('warn', hasFailed(error, 'full') ? FULL : UNUSABLE, { error })
+  }
+
+  /** An error is not hidden by an earlier warning. */
+  #report(level: 'warn' | 'error', message: string, fields: { readonly [name: string]: unknown }): void {
+    const { clock, logger, store } = this.#parts
+    const nowMs = clock.monotonicMs()
+    if (store.isEnding || nowMs - this.#loggedMs[level] < LOG_INTERVAL_MS) return
+    this.#loggedMs[level] = nowMs
+    logger[level](message, { ...placeOf(this.#partition), ...fields })
+  }
+}
+
+/** For the fields of a log line. */
+export function placeOf({ topicName, index }: TieredPartition): { readonly topic: string; readonly partition: number } {
+  return { topic: topicName, partition: index }
+}
+
+export function nameOf({ topicName, index }: TieredPartition): string {
+  return `${topicName}-${index}`
+}

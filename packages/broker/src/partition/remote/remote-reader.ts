@@ -1,0 +1,195 @@
+/** Reads the records of one partition from the object store, by offset and by time. remote-log.ts knows which segments have them. */
+import { hasFailed } from '@ottla/base/objects/object-store.ts'
+import type { Log, ReadLease, ReadRequest, TimestampOffset } from '../../log/log.ts'
+import { RemoteLogError } from '../../log/log-errors.ts'
+import { EMPTY_LEASE } from '../../log/read-lease.ts'
+import { type RemoteSegment, segmentFrom } from '../../log/remote/remote-segments.ts'
+import type { OpenedSegment } from '../../log/remote/segment-object.ts'
+import { readSegment } from '../../log/segment/segment-read.ts'
+import { findTimestamp, largestTimestampIn } from '../../log/segment/timestamp-lookup.ts'
+import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
+import { nameOf, type RemoteErrors } from './remote-errors.ts'
+import { inTime, type RemoteParts } from './remote-parts.ts'
+import type { RemoteReads, TieredPartition } from './remote-records.ts'
+import type { RemoteTraffic } from './remote-stats.ts'
+
+/** How old the manifest may be on which a follower relies. */
+export const FOLLOWER_AGE_MS_MAX = 5000
+
+type ListSegments = (options?: { readonly ageMsMax?: number }) => Promise<readonly RemoteSegment[]>
+
+/** See `RemoteLog`. */
+export interface ReaderHost {
+  readonly partition: TieredPartition
+  readonly parts: RemoteParts
+  readonly traffic: RemoteTraffic
+  readonly errors: RemoteErrors
+  readonly segments: ListSegments
+  readonly readable: ListSegments
+  keyOf(name: string): string
+  forgetManifest(): void
+}
+
+export class RemoteReader implements RemoteReads {
+  readonly #host: ReaderHost
+  readonly #partition: TieredPartition
+  readonly #parts: RemoteParts
+  readonly #readOwn: Log['read']
+  /** Where it was necessary to read them. */
+  readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
+
+  /** `readOwn`: as `Log.read`, with the records themselves where the log has references. */
+  constructor(host: ReaderHost, { readOwn }: { readonly readOwn: Log['read'] }) {
+    this.#host = host
+    this.#partition = host.partition
+    this.#parts = host.parts
+    this.#readOwn = readOwn
+  }
+
+  /**
+   * As `read`, where the log has references to objects that are gone. Null if the records are not copied either. A follower may have to look
+   * again, as the leader goes on copying.
+   */
+  async readCopy(request: ReadRequest): Promise<ReadLease | null> {
+    for (const ageMsMax of [Number.POSITIVE_INFINITY, 0]) {
+      const copiedEnd =
+        (await this.#host.errors.translated(() => this.#host.readable({ ageMsMax }))).at(-1)?.endOffset ?? 0
+      if (request.offset >= copiedEnd) continue
+      this.#parts.probes?.reach('diskless.merged-copy-read')
+      return await this.read(request, copiedEnd)
+    }
+    return null
+  }
+
+  /** `copiedEnd`: copies are read up to there, also where the log begins earlier. */
+  async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
+    const { clock, fetchQuota, probes } = this.#parts
+    // A reader that gets nothing asks again.
+    if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
+      return EMPTY_LEASE
+    probes?.reach('remote.fetch')
+    this.#host.traffic.fetches.add()
+    const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
+    reading.catch(() => this.#host.traffic.failedFetches.add())
+    const lease = await inTime(reading, this.#parts)
+    this.#host.traffic.fetchedBytes.add(lease.bytes)
+    if (lease.bytes > 0) fetchQuota.record(lease.bytes, clock.monotonicMs())
+    return lease
+  }
+
+  async #read(request: ReadRequest, copiedEnd: number): Promise<ReadLease> {
+    const { log } = this.#partition
+    for (let { offset } = request; ; ) {
+      const ownStart = Math.max(copiedEnd, log.logStartOffset)
+      const segment = offset < ownStart ? await this.#segmentFrom(offset) : undefined
+      const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
+      // Only a deletion explains offsets that no tier has.
+      if (from > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from })
+      if (segment === undefined || from >= ownStart) return await this.#readOwn({ ...request, offset: from })
+      const maxOffset = Math.min(request.maxOffset, segment.endOffset)
+      if (from >= request.maxOffset) return EMPTY_LEASE
+      const opened = await this.#open(segment)
+      const lease = await readSegment(opened, { ...request, offset: from, maxOffset }, this.#parts.openSegments)
+      const isPast = lease === null || (lease === EMPTY_LEASE && request.minOneBatch)
+      if (!isPast) return lease
+      offset = segment.endOffset
+    }
+  }
+
+  /** A follower may not have heard of a deletion yet, so only the leader reports a gap. */
+  #notListed({ offset, from }: { readonly offset: number; readonly from: number }): RemoteLogError {
+    if (this.#partition.isLeader) return this.#host.errors.gap({ firstOffset: offset, endOffset: from })
+    this.#host.forgetManifest()
+    return new RemoteLogError(`The manifest of "${nameOf(this.#partition)}" does not list offset ${offset}`)
+  }
+
+  /** The first segment with records from `offset` on. A follower may have to look again, as the leader goes on copying. */
+  async #segmentFrom(offset: number): Promise<RemoteSegment | undefined> {
+    const known = segmentFrom(await this.#host.readable(), offset)
+    if (known !== undefined || this.#partition.isLeader) return known
+    return segmentFrom(await this.#host.segments({ ageMsMax: 0 }), offset)
+  }
+
+  async #open(segment: RemoteSegment): Promise<OpenedSegment> {
+    try {
+      return await this.#parts.opened.open(this.#host.keyOf(segment.name), segment)
+    } catch (error) {
+      // Retention may have removed it on the leader, whose new start this replica will hear of.
+      if (hasFailed(error, 'absent') && !this.#partition.isLeader) this.#host.forgetManifest()
+      throw error
+    }
+  }
+
+  /** Records that were read at once may be in several objects, or in the log: batches that compaction has emptied are passed over. */
+  abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
+    return this.#host.errors.translated(async () => {
+      const found = new Map<string, AbortedTransaction>()
+      const add = (some: readonly AbortedTransaction[]): void => {
+        for (const one of some) found.set(`${one.producerId} ${one.firstOffset}`, one)
+      }
+      for (let offset = from; offset < to; ) {
+        const segment = offset < this.#partition.log.logStartOffset ? await this.#segmentFrom(offset) : undefined
+        if (segment === undefined || segment.startOffset >= to) {
+          const { log } = this.#partition
+          const own =
+            to <= log.logStartOffset ? [] : await log.abortedTransactions(Math.max(offset, log.logStartOffset), to)
+          if (own === null) return null
+          add(own)
+          break
+        }
+        add(await (await this.#open(segment)).abortedTransactions({ from: offset, to }))
+        offset = segment.endOffset
+      }
+      return [...found.values()]
+    })
+  }
+
+  offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {
+    return this.#host.errors.translated(async () => {
+      for (const segment of await this.#onlyRemote()) {
+        if (segment.maxTimestamp < timestamp) continue
+        const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
+        const found = await findTimestamp(await this.#open(segment), { timestamp, startOffset })
+        if (found !== null && found.offset < segment.endOffset) return found
+      }
+      return null
+    })
+  }
+
+  maxTimestampOffset(): Promise<TimestampOffset | null> {
+    return this.#host.errors.translated(async () => {
+      let newest: TimestampOffset | null = null
+      const newestFirst = (await this.#onlyRemote()).toSorted((left, right) => right.maxTimestamp - left.maxTimestamp)
+      for (const segment of newestFirst) {
+        if (segment.maxTimestamp < (newest?.timestamp ?? 0)) break
+        const timestamp = await this.#largestTimestamp(segment)
+        if (timestamp < (newest?.timestamp ?? 0)) continue
+        const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
+        const found = await findTimestamp(await this.#open(segment), { timestamp, startOffset })
+        const isNewest = newest === null || timestamp > newest.timestamp || (found?.offset ?? 0) < newest.offset
+        if (found !== null && isNewest) newest = found
+      }
+      return newest
+    })
+  }
+
+  /** Of the records that count: an unclean election or DeleteRecords may have cut off the newest one. */
+  async #largestTimestamp(segment: RemoteSegment): Promise<number> {
+    const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
+    // A cut segment has no producers.
+    if (startOffset === segment.baseOffset && segment.sizes.producers > 0) return segment.maxTimestamp
+    const known = this.#largestTimestamps.get(segment)
+    if (known?.startOffset === startOffset) return known.timestamp
+    const { endOffset } = segment
+    const timestamp = await largestTimestampIn(await this.#open(segment), { startOffset, endOffset })
+    this.#largestTimestamps.set(segment, { startOffset, timestamp })
+    return timestamp
+  }
+
+  /** Those with records that the log does not have. */
+  async #onlyRemote(): Promise<readonly RemoteSegment[]> {
+    const { log, isLeader, logStartOffset } = this.#partition
+    const segments = await this.#host.readable(isLeader ? {} : { ageMsMax: FOLLOWER_AGE_MS_MAX })
+    return segments.filter((one) => one.startOffset < log.logStartOffset && one.endOffset > logStartOffset)
+  }
+}

@@ -1,0 +1,46 @@
+/** The counts and sizes of one partition in the object store, for the metrics. See `RemoteFigures`. */
+import { Counter } from '@ottla/base/counters.ts'
+import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
+import type { RemoteFigures, TieredPartition } from './remote-records.ts'
+
+type Counts = { readonly [Name in Exclude<keyof RemoteTraffic, 'counts'>]: number }
+
+export class RemoteTraffic {
+  readonly fetchedBytes = new Counter()
+  readonly fetches = new Counter()
+  readonly failedFetches = new Counter()
+  readonly copiedBytes = new Counter()
+  readonly copies = new Counter()
+  readonly failedCopies = new Counter()
+  readonly deletions = new Counter()
+  readonly failedDeletions = new Counter()
+
+  get counts(): Counts {
+    return Object.fromEntries(Object.entries(this).map(([name, { value }]) => [name, value])) as Counts
+  }
+}
+
+export class RemoteSizes {
+  /** Of a list with tens of thousands of segments, the sum is computed once. */
+  #counted: { readonly segments: readonly RemoteSegment[]; readonly bytes: number } = { segments: [], bytes: 0 }
+
+  /** Only the leader knows the sizes. */
+  of(
+    { log, isLeader, rules }: TieredPartition,
+    known: readonly RemoteSegment[] | null,
+  ): Pick<RemoteFigures, 'bytes' | 'segments' | 'waitingBytes' | 'waitingSegments'> {
+    const segments = (isLeader && known) || []
+    if (this.#counted.segments !== segments) {
+      this.#counted = { segments, bytes: segments.reduce((sum, { sizes }) => sum + sizes.log, 0) }
+    }
+    const copiedEnd = segments.at(-1)?.endOffset ?? 0
+    const closed = isLeader && rules.remote !== null ? log.retainedSegments.slice(0, -1) : []
+    const waiting = closed.filter((_, at) => log.retainedSegments[at + 1]!.baseOffset > copiedEnd)
+    return {
+      bytes: this.#counted.bytes,
+      segments: segments.length,
+      waitingBytes: waiting.reduce((sum, { bytes }) => sum + bytes, 0),
+      waitingSegments: waiting.length,
+    }
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Decides whether this process may change objects in the store. A copy of a cluster has the same cluster id, topic ids and epochs as the
+ * original, and differs from a restored cluster only in that the original is still running. The lease shows that.
+ *
+ * The lease is the object `leases/<cluster id>`: `{ "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …] }`. It is
+ * only written conditionally, and `write` is different each time.
+ *
+ * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a copy.
+ * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
+ * - A process that was never a member, and has seen the lease renewed without it, belongs to a copy. It never acquires the lease.
+ */
+import { createHash } from 'node:crypto'
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { TimedStore } from '../../log/remote/timed-store.ts'
+import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
+import type { WithProbes } from '../../probes/probes.ts'
+
+export const LEASE_PREFIX = 'leases/'
+const VERSION = 1
+/** Enough for 10,000 members. */
+const BYTES_MAX = 256 * 1024
+const RENEWAL_MS_MIN = 1000
+const RENEWAL_MS_MAX = 30_000
+const RENEWALS_PER_DURATION = 3
+/** One or two may come from members of this cluster whose metadata did not have this process yet. */
+const RENEWALS_OF_ANOTHER_CLUSTER = 3
+
+const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
+const AWAITED = 'This broker waits for the lease on "object.store", which an earlier process holds'
+
+/** The request was not sent. */
+export class LeaseError extends ObjectStoreError {}
+
+export interface StoreLeaseOptions extends WithProbes {
+  readonly store: Pick<TimedStore, 'get' | 'put'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly incarnation: Uuid
+  readonly image: () => Pick<MetadataImage, 'clusterId' | 'brokers'>
+  /** Without a session the image may be stale, so the lease is not written. */
+  readonly session: { readonly isLive: () => boolean }
+  /** `remote.log.manager.task.interval.ms` */
+  readonly intervalMs: () => number
+}
+
+interface Lease {
+  /** Of the object. */
+  readonly version: string
+  readonly durationMs: number
+  readonly members: readonly string[]
+}
+
+/** Names a process in the object store. Its incarnation is a secret of the cluster. */
+export function processIdOf(incarnation: Uuid): Uuid {
+  return createHash('sha256').update(incarnation).digest().subarray(0, 16).toString('base64url')
+}
+
+export class StoreLease {
+  readonly #options: StoreLeaseOptions
+  readonly #processId: Uuid
+  #state: 'unknown' | 'waiting' | 'held' | 'in use' = 'unknown'
+  /** The last version that was read or written, and since when it is known. */
+  #seen: (Lease & { readonly sinceMs: number }) | null = null
+  #renewalsByOthers = 0
+  #wasHeld = false
+  #writes = 0
+  #refreshedMs = Number.NEGATIVE_INFINITY
+  #refreshing: Promise<void> | null = null
+
+  constructor(options: StoreLeaseOptions) {
+    this.#options = options
+    this.#processId = processIdOf(options.incarnation)
+  }
+
+  get isHeld(): boolean {
+    return this.#state === 'held'
+  }
+
+  /** Rejects with LeaseError, or with the ObjectStoreError that has kept this process from reading or writing the lease. */
+  async assertHeld(): Promise<void> {
+    // A process that waits polls anyway.
+    if (this.#state === 'unknown' || this.#refreshing !== null) await this.#refresh()
+    this.assertNotInUse()
+    if (!this.isHeld) throw new LeaseError(AWAITED, 'denied')
+  }
+
+  /** Throws LeaseError if another cluster is known to hold the lease. */
+  assertNotInUse(): void {
+    if (this.#state === 'in use') throw new LeaseError(IN_USE, 'denied')
+  }
+
+  /** Called every second. Rejects with ObjectStoreError. */
+  async refreshIfDue(): Promise<void> {
+    const isUrgent = this.#state === 'waiting' || (this.isHeld && this.#lacksMembers(this.#seen))
+    // The calls do not come exactly on time.
+    const intervalMs = (isUrgent ? RENEWAL_MS_MIN : this.#renewalMs) - RENEWAL_MS_MIN / 2
+    const isDue = this.#options.clock.monotonicMs() - this.#refreshedMs >= intervalMs
+    if (isDue && this.#refreshing === null) await this.#refresh()
+  }
+
+  get #renewalMs(): number {
+    return Math.min(RENEWAL_MS_MAX, Math.max(RENEWAL_MS_MIN, this.#options.intervalMs()))
+  }
+
+  get #key(): string {
+    return `${LEASE_PREFIX}${this.#options.image().clusterId}`
+  }
+
+  #registered(): string[] {
+    return Array.from(this.#options.image().brokers.values(), ({ incarnation }) => processIdOf(incarnation))
+  }
+
+  #lacksMembers(lease: Lease | null): boolean {
+    return lease !== null && this.#registered().some((id) => !lease.members.includes(id))
+  }
+
+  #refresh(): Promise<void> {
+    this.#refreshing ??= this.#readAndWrite().finally(() => {
+      this.#refreshing = null
+    })
+    return this.#refreshing
+  }
+
+  async #readAndWrite(): Promise<void> {
+    const { clock, session } = this.#options
+    const beganMs = clock.monotonicMs()
+    this.#refreshedMs = beganMs
+    const lease = await this.#read()
+    const unchangedMs = lease !== null && lease.version === this.#seen?.version ? beganMs - this.#seen.sinceMs : null
+    this.#observe(lease)
+    if (!session.isLive() || !this.#shouldWrite(lease, unchangedMs)) return
+    try {
+      this.#observe(await this.#write(lease))
+    } catch (error) {
+      if (hasFailed(error, 'precondition-failed')) return this.#observe(await this.#read())
+      // Only deletions make room.
+      if (hasFailed(error, 'full')) this.#enter('held')
+      else throw error
+    }
+  }
+
+  /** `unchangedMs` is null if the lease has changed since the last refresh. So only one member renews it. */
+  #shouldWrite(lease: Lease | null, unchangedMs: number | null): boolean {
+    if (this.isHeld) return unchangedMs !== null || lease === null || this.#lacksMembers(lease)
+    if (this.#state === 'in use' && !this.#wasHeld) return false
+    return lease === null || (unchangedMs !== null && unchangedMs >= lease.durationMs)
+  }
+
+  #observe(lease: Lease | null): void {
+    const { clock, session } = this.#options
+    const before = this.#seen
+    if (lease === null || lease.version === before?.version) return
+    this.#seen = { ...lease, sinceMs: clock.monotonicMs() }
+    if (lease.members.includes(this.#processId)) return this.#enter('held')
+    if (before !== null && session.isLive()) this.#renewalsByOthers++
+    this.#enter(this.#renewalsByOthers >= RENEWALS_OF_ANOTHER_CLUSTER ? 'in use' : 'waiting')
+  }
+
+  #enter(state: 'waiting' | 'held' | 'in use'): void {
+    const { logger, probes } = this.#options
+    const before = this.#state
+    if (state === before) return
+    this.#state = state
+    const fields = { key: this.#key }
+    if (state === 'held') {
+      this.#wasHeld = true
+      this.#renewalsByOthers = 0
+      if (before !== 'unknown') logger.info('Acquired the lease on the object store', fields)
+    } else if (state === 'waiting') {
+      const message = 'Uploads and deletions wait until this broker has the lease on the object store'
+      logger.info(message, { ...fields, waitMsMax: this.#seen!.durationMs })
+    } else {
+      probes?.reach('remote.lease-in-use')
+      logger.error(
+        `${IN_USE}: this broker uploads and deletes nothing, and rejects records of diskless topics. If this cluster is a copy, give it a copy of the bucket. If it is to replace the other cluster, stop that one, and restart this one`,
+        fields,
+      )
+    }
+  }
+
+  async #read(): Promise<Lease | null> {
+    try {
+      const { content, version } = await this.#options.store.get(this.#key, { position: 0, bytesMax: BYTES_MAX })
+      return { version, ...parse(content.toString()) }
+    } catch (error) {
+      if (hasFailed(error, 'absent')) return null
+      throw error
+    }
+  }
+
+  async #write(before: Lease | null): Promise<Lease> {
+    const members = [...new Set([this.#processId, ...this.#registered()])]
+    const durationMs = RENEWALS_PER_DURATION * this.#renewalMs
+    const write = `${this.#processId}.${++this.#writes}`
+    const content = bytesSource(Buffer.from(JSON.stringify({ version: VERSION, write, durationMs, members })))
+    const condition = before === null ? { onlyIfAbsent: true } : { ifMatch: before.version }
+    return { version: await this.#options.store.put(this.#key, content, condition), durationMs, members }
+  }
+}
+
+/** A lease that cannot be parsed has no members, and the longest duration. */
+function parse(text: string): Omit<Lease, 'version'> {
+  const durationMsMax = RENEWALS_PER_DURATION * RENEWAL_MS_MAX
+  try {
+    const { durationMs, members } = JSON.parse(text) ?? {}
+    if (durationMs > 0 && Array.isArray(members)) return { durationMs: Math.min(durationMs, durationMsMax), members }
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error
+  }
+  return { durationMs: durationMsMax, members: [] }
+}
