@@ -82,7 +82,9 @@ export class FinalChecks {
         return topic.replica(id)?.isLeader ? null : `stuck: broker ${id} does not become the leader of ${topic.name}`
       })
       await this.#await(() => this.#pendingWork(topic))
-      compareLeaders(topic, [first.reading, await this.#checkRecords(topic)])
+      // Also after unclean elections.
+      const offsets = topic.history.differences(first.reading, await this.#checkRecords(topic))
+      if (offsets.length > 0) throw new Anomaly(`diverged: two leaders of ${topic.name} differ at ${rangesOf(offsets)}`)
     }
   }
 
@@ -221,14 +223,4 @@ function replicaView(id: number, partition: Partition | undefined): ReplicaView[
   const { logStartOffset, logEndOffset, highWatermark, log } = partition
   const baseOffsets = log.retainedSegments.map(({ baseOffset }) => baseOffset)
   return [{ id, logStartOffset, logEndOffset, highWatermark, baseOffsets }]
-}
-
-/** Also after unclean elections, all leaders serve the same records. Only a requested deletion may have gone further on one of them. */
-function compareLeaders({ name, history }: TopicLoad, [before, after]: readonly [Reading, Reading]): void {
-  const [firstAfter = Number.POSITIVE_INFINITY] = after.records.keys()
-  const from = Math.min(firstAfter, history.deletableTo)
-  const offsets = [...new Set([...before.records.keys(), ...after.records.keys()])]
-  const isDeleted = (offset: number): boolean => offset < from && !after.records.has(offset)
-  const differing = offsets.filter((one) => !isDeleted(one) && before.records.get(one) !== after.records.get(one))
-  if (differing.length > 0) throw new Anomaly(`diverged: two leaders of ${name} differ at ${rangesOf(differing)}`)
 }

@@ -125,7 +125,7 @@ export class Operator {
   async finish(): Promise<void> {
     await this.#retry(() => this.#configure('', { 'log.cleanup.policy': null }))
     for (const topic of this.topics) {
-      await this.#retry(() => this.#passForgottenEpoch(topic))
+      await this.#retry(async () => topic.passForgottenEpoch())
       await this.#retry(() => this.#configure(topic.name, FINAL))
       if (topic.damagedTo === 0) continue
       await this.#retry(async () => {
@@ -133,15 +133,6 @@ export class Operator {
         return endOffset !== undefined && (await this.#deleteRecords(topic, Math.min(topic.damagedTo, endOffset)))
       })
     }
-  }
-
-  /** Elections have the same effect on the clients as the restart that docs/storage.md asks for after a restore. */
-  async #passForgottenEpoch(topic: TopicLoad): Promise<boolean> {
-    const { leaderEpoch, leader, isr } = topic.state
-    if (leaderEpoch > topic.forgottenEpoch) return true
-    const other = isr.find((id) => id !== leader)
-    if (other !== undefined) await this.moveLeader(topic, other)
-    return false
   }
 
   /** Tries once to let this replica lead. */

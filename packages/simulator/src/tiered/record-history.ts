@@ -34,6 +34,8 @@ export class RecordHistory {
   #isUnbounded = false
   #deletableTo = 0
   readonly #acknowledged = new Map<number, SentRecord>()
+  /** The names of the records that compaction may remove, whether they were acknowledged or not. */
+  readonly #supersedable = new Set<string>()
   #readings: Reading[] = []
   readonly #anomalies: string[] = []
   #generation = 0
@@ -64,6 +66,7 @@ export class RecordHistory {
   /** Returns the function to call when the record is acknowledged. */
   send(record: SentRecord): (offset: number) => void {
     const generation = this.#generation
+    if (record.isSupersedable) this.#supersedable.add(record.name)
     return (offset) => {
       if (generation !== this.#generation) return
       const earlier = this.#acknowledged.get(offset)
@@ -106,6 +109,20 @@ export class RecordHistory {
       ...this.#checkStart(startOffset),
       ...this.anomalies,
     ]
+  }
+
+  /**
+   * The offsets at which two leaders have served different records. A requested deletion may have gone further on the second one, and each
+   * replica compacts its own log.
+   */
+  differences(first: Reading, second: Reading): number[] {
+    const [secondStart = Number.POSITIVE_INFINITY] = second.records.keys()
+    const deletedTo = Math.min(secondStart, this.deletableTo)
+    return [...new Set([...first.records.keys(), ...second.records.keys()])].filter((offset) => {
+      const [before, after] = [first.records.get(offset), second.records.get(offset)]
+      if (before !== undefined && after !== undefined) return before !== after
+      return !this.#supersedable.has((before ?? after)!) && !(after === undefined && offset < deletedTo)
+    })
   }
 
   /** What is wrong so far. */

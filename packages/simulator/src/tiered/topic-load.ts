@@ -90,6 +90,17 @@ export class TopicLoad {
     return broker?.partitions().find(({ topicId }) => topicId === this.id)
   }
 
+  /**
+   * Asks for a leader epoch above `forgottenEpoch`, and returns whether the partition has one. This has the same effect on the clients as the
+   * restart that docs/storage.md asks for after a restore.
+   */
+  passForgottenEpoch(): boolean {
+    const { leader, leaderEpoch } = this.state
+    if (leaderEpoch > this.forgottenEpoch) return true
+    this.replica(leader)?.needsEpochAbove(this.forgottenEpoch)
+    return false
+  }
+
   /** Returns the highest offset at which the local log of any replica has started, in all calls so far. */
   observeLocalStart(): number {
     const offsets = this.#options.cluster.ids.map((id) => this.replica(id)?.log.logStartOffset ?? 0)
