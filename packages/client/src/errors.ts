@@ -85,7 +85,7 @@ export class DisposedError extends Error {
  * - `refused`: it wants another login, or the address is that of something else.
  * - `unknown`: it has no such subject, version or schema.
  * - `incompatible`: readers of earlier schemas, or of this one, could not read the records.
- * - `invalid`: the schema is none.
+ * - `invalid`: the schema cannot be compiled: that of the application, or the one that a record names.
  */
 export class SchemaRegistryError extends Error {
   override name = 'SchemaRegistryError'

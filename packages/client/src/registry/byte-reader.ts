@@ -2,6 +2,8 @@
  * Reads numbers and texts from the bytes of a record. Anybody may have written them, with another schema or by mistake, so a reader
  * never goes past their end, and a few bytes never become a large value: it throws FormatError.
  */
+import { isUtf8 } from 'node:buffer'
+
 export class FormatError extends Error {
   override readonly name = 'FormatError'
 }
@@ -40,6 +42,15 @@ export class ByteReader {
     return this.#bytes.toString('utf8', start, start + length)
   }
 
+  /** As `text`, but throws FormatError where that one substitutes U+FFFD. */
+  validText(length: number): string {
+    const text = this.text(length)
+    if (text.includes('\ufffd') && !isUtf8(this.#bytes.subarray(this.#at - length, this.#at))) {
+      throw new FormatError('a text is not valid UTF-8')
+    }
+    return text
+  }
+
   /** Little-endian, as the next one. */
   float(): number {
     return this.#bytes.readFloatLE(this.skip(4))
@@ -70,7 +81,8 @@ export class ByteReader {
     for (let shift = 49n; shift < 70n; shift += 7n) {
       const byte = this.byte()
       large |= BigInt(byte & 0x7f) << shift
-      if (byte < 128) return exact(BigInt.asIntN(64, (large >> 1n) ^ -(large & 1n)))
+      if (large >> 64n !== 0n) break
+      if (byte < 128) return exact((large >> 1n) ^ -(large & 1n))
     }
     throw new FormatError('an integer has more than 64 bits')
   }

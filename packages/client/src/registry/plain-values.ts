@@ -2,8 +2,8 @@
 import { dateOf } from '@ottla/base/time/iso-time.ts'
 import { FormatError } from './byte-reader.ts'
 import { decimalText } from './decimal-text.ts'
-import { timeText } from './time-text.ts'
-import type { ValueMaker } from './value-maker.ts'
+import { isInRange, timeText } from './time-text.ts'
+import type { StoredTime, ValueMaker } from './value-maker.ts'
 
 /**
  * What integers of 64 bits are. `number`: a value beyond 2^53 is an error, as it would lose digits. `bigint`: all of them are bigints. So
@@ -21,14 +21,22 @@ export function plainValues(longs: Longs): ValueMaker<unknown> {
     bytes: (value) => value,
     string: (value) => value,
     decimal: decimalText,
-    time: (value, time) => {
-      return time.of === 'instant' && time.digits === 3 ? dateOf(Number(value)) : timeText(value, time)
-    },
+    time: timeOf,
     list: (items) => items,
     map: objectOf,
     record: (names) => (values) => objectOf(names, values),
     named: (type, value) => objectOf([type], [value]),
   }
+}
+
+/** A timestamp that is a text can hold any integer: outside the calendar it has the digits. */
+function timeOf(value: number | bigint, time: StoredTime): unknown {
+  const isDate = time.of === 'instant' && time.digits === 3
+  if ((isDate || time.of === 'date' || time.of === 'clock') && !isInRange(value, time)) {
+    const type = isDate ? 'a Date' : time.of === 'date' ? 'a date' : 'a time of day'
+    throw new FormatError(`${value} is out of range for ${type}: read it with a schema that has no logical type there`)
+  }
+  return isDate ? dateOf(Number(value)) : timeText(value, time)
 }
 
 function safeInteger(value: number | bigint): number {

@@ -16,7 +16,7 @@ import {
   type SchemaType,
   schemaOf,
 } from './registered-schema.ts'
-import type { Decode, SchemaKind, SchemaWriter } from './schema-kind.ts'
+import { type Decode, InvalidSchemaError, type SchemaKind, type SchemaWriter } from './schema-kind.ts'
 import { snapshot } from './snapshot.ts'
 import { guidHeader, readMark, schemaHeader, withId } from './wire-format.ts'
 
@@ -138,6 +138,11 @@ export class RegistryFormat implements LateFormat<unknown> {
     try {
       return kind.reader(await this.#fetched(`/schemas/${path}`, `schema ${nameOf(path)}`))
     } catch (error) {
+      if (error instanceof InvalidSchemaError) {
+        throw new SchemaRegistryError(`Cannot compile schema ${nameOf(path)}: ${error.message}`, 'invalid', {
+          cause: error,
+        })
+      }
       const isUnknown = error instanceof SchemaRegistryError && error.code === 'unknown'
       if (isUnknown) throw new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
       throw error instanceof SchemaRegistryError

@@ -29,7 +29,20 @@ export type Decode = (head: ByteReader, body: ByteReader) => unknown
 export interface SchemaKind {
   readonly type: SchemaType
   writer(schema: RegisteredSchema): SchemaWriter
+  /** Throws InvalidSchemaError, or FormatError if the schema does not fit the wanted one. */
   reader(written: RegisteredSchema): Decode
+}
+
+/** A schema of the registry cannot be compiled. Its records are not to blame. */
+export class InvalidSchemaError extends Error {}
+
+/** Returns what `compile` returns. Throws InvalidSchemaError. */
+export function compiled<Schema>(compile: () => Schema): Schema {
+  try {
+    return compile()
+  } catch (cause) {
+    throw new InvalidSchemaError((cause as Error).message, { cause })
+  }
 }
 
 export const NO_PLACE: Uint8Array = Buffer.alloc(0)

@@ -220,7 +220,6 @@ test('a record that cannot be decoded is a value, and the registry is not asked 
     ['00000000', /does not begin with the id/],
     ['00ffffffff00', /does not begin with the id/],
     ['000000000000', /does not begin with the id/],
-    ['000000000100', /1: .*JSON/],
     ['00000000027b7d', /the type JSON, not AVRO/],
     ['000000000304', /end too early/],
     ['00000000630102', /the registry has no schema 99/],
@@ -229,6 +228,8 @@ test('a record that cannot be decoded is a value, and the registry is not asked 
     const { error } = await topic.decode(received({ value: Buffer.from(hex, 'hex') }))
     assert.match(error!.message, reason)
   }
+  // A schema that cannot be compiled is not the fault of its records.
+  await assert.rejects(topic.decode(received({ value: Buffer.from('000000000100', 'hex') })), { code: 'invalid' })
   assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 1)
   await time.advance(5_000)
   await topic.decode(received({ value: Buffer.from('00000000630102', 'hex') }))

@@ -5,10 +5,12 @@ import type { SecondDigits, StoredTime } from './value-maker.ts'
 
 const SECONDS_PER_DAY = 86_400n
 const MS_PER_SECOND = 1_000
+/** Before and after 1970. */
+const CALENDAR_DAYS_MAX = 100_000_000
 const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; readonly example: string }>> = {
   instant: { pattern: /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z)$/, example: '2026-05-01T12:00:00.123Z' },
   local: { pattern: /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '2026-05-01T12:00:00.123' },
-  clock: { pattern: /^(\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '12:00:00.123' },
+  clock: { pattern: /^((?!24)\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '12:00:00.123' },
   date: { pattern: /^(\d{4}-\d\d-\d\d)$/, example: '2026-05-01' },
 }
 
@@ -27,16 +29,27 @@ export function instantText(time: number | bigint, digits: SecondDigits): string
   return digits === 0 ? text.replace('.000Z', 'Z') : text.replace('.000Z', `.${String(part).padStart(digits, '0')}Z`)
 }
 
-export function timeText(value: number | bigint, { of, digits }: StoredTime): string {
+/** A value that is no date or no time of day stays a number, as in `instantText`. */
+export function timeText(value: number | bigint, time: StoredTime): string {
+  const { of, digits } = time
+  if (!isInRange(value, time)) return String(value)
   if (of === 'date') return instantText(BigInt(value) * SECONDS_PER_DAY, 0).replace(/T.*$/, '')
   const text = instantText(value, digits)
   if (of === 'clock') return text.replace(/^.*T|Z$/g, '')
   return of === 'local' ? text.replace('Z', '') : text
 }
 
+/** Whether the value is within a day, or within the calendar of Date. */
+export function isInRange(value: number | bigint, { of, digits }: StoredTime): boolean {
+  const perDay = of === 'date' ? 1 : Number(SECONDS_PER_DAY) * 10 ** digits
+  return of === 'clock' ? value >= 0 && value < perDay : Math.abs(Number(value)) <= CALENDAR_DAYS_MAX * perDay
+}
+
 /** The integer that is stored for a text of `timeText`. Throws FormatError if it is none, or has more digits than can be stored. */
-export function timeFromText(text: string, { of, digits }: StoredTime): bigint {
-  if (/^-?\d{1,19}$/.test(text)) return BigInt(text)
+export function timeFromText(text: string, time: StoredTime): bigint {
+  const { of, digits } = time
+  const isTimestamp = of === 'instant' || of === 'local'
+  if (isTimestamp && /^-?\d{1,28}$/.test(text) && !isInRange(BigInt(text), time)) return BigInt(text)
   const { pattern, example } = TEXTS[of]
   const [, main, fraction = ''] = pattern.exec(text) ?? []
   const ms = main === undefined ? null : parseIsoTime(of === 'clock' ? `1970-01-01T${main}` : main)

@@ -27,7 +27,12 @@ export function wrongType(needed: string, value: unknown): ValueError {
 
 function shown(value: unknown): string {
   if (Array.isArray(value)) return 'a list'
-  if (typeof value === 'object' && value !== null) return value instanceof Uint8Array ? 'bytes' : 'an object'
+  if (value instanceof Uint8Array) return 'bytes'
+  if (typeof value === 'function') return 'a function'
+  if (typeof value === 'object' && value !== null) {
+    const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
+    return type === 'Object' ? 'an object' : `an object of the type ${type}`
+  }
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value)
   return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)}…`
 }

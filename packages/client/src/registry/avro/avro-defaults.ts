@@ -6,7 +6,7 @@ import type { AvroField, AvroType } from './avro-schema.ts'
 /** Throws FormatError if the default has another type than the field. */
 export function defaultBytes({ name, type, default: value }: AvroField): Buffer {
   const to = new ByteWriter()
-  if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" has another type`)
+  if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" does not fit its type`)
   return to.take()
 }
 
@@ -20,15 +20,13 @@ function write(to: ByteWriter, type: AvroType, value: unknown): boolean {
       return typeof value === 'boolean'
     case 'int':
     case 'long':
-      if (!Number.isInteger(value)) return false
-      to.zigzag(value as number)
+      if (!isInteger(value, type.kind === 'int' ? 32 : 64)) return false
+      to.zigzag(value)
       return true
     case 'float':
-      to.float(Number(value))
-      return typeof value === 'number'
     case 'double':
-      to.double(Number(value))
-      return typeof value === 'number'
+      to[type.kind](Number(value))
+      return typeof value === 'number' || typeof value === 'bigint'
     case 'string':
       to.text(String(value))
       return typeof value === 'string'
@@ -38,6 +36,12 @@ function write(to: ByteWriter, type: AvroType, value: unknown): boolean {
     default:
       return writeParts(to, type, value)
   }
+}
+
+function isInteger(value: unknown, bits: 32 | 64): value is number | bigint {
+  if (typeof value !== 'bigint' && !Number.isSafeInteger(value)) return false
+  const exact = BigInt(value as number | bigint)
+  return BigInt.asIntN(bits, exact) === exact
 }
 
 function writeParts(to: ByteWriter, type: AvroType, value: unknown): boolean {
@@ -52,10 +56,11 @@ function writeParts(to: ByteWriter, type: AvroType, value: unknown): boolean {
     const bytes = Buffer.from(String(value), 'latin1')
     if (type.kind === 'bytes') to.zigzag(bytes.length)
     to.bytes(bytes)
-    return typeof value === 'string' && (type.kind !== 'fixed' || bytes.length === type.size)
+    return bytes.toString('latin1') === value && (type.kind !== 'fixed' || bytes.length === type.size)
   }
   if (typeof value !== 'object' || value === null) return false
   if (type.kind === 'array') return Array.isArray(value) && writeItems(to, value, (item) => write(to, type.items, item))
+  if (Array.isArray(value)) return false
   if (type.kind === 'map') {
     return writeItems(to, Object.entries(value), ([name, item]) => {
       to.text(name)

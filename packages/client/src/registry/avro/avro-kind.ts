@@ -3,7 +3,14 @@ import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../registered-schema.ts'
-import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import {
+  compiled,
+  type Decode,
+  type KindOptions,
+  NO_PLACE,
+  type SchemaKind,
+  type SchemaWriter,
+} from '../schema-kind.ts'
 import { avroReader } from './avro-reader.ts'
 import { type AvroType, parseAvro } from './avro-schema.ts'
 import { avroWriter } from './avro-writer.ts'
@@ -31,7 +38,7 @@ export class AvroKind implements SchemaKind {
   }
 
   reader(written: RegisteredSchema): Decode {
-    const type = typeOf(written)
+    const type = compiled(() => typeOf(written))
     const read = avroReader(plainValues(this.#options.longs), type, this.#wanted ?? type)
     return (_head: ByteReader, body: ByteReader) => {
       const value = read(body)

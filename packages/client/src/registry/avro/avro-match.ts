@@ -2,8 +2,10 @@
 import { FormatError } from '../byte-reader.ts'
 import {
   type AvroType,
+  type FixedType,
   type Logical,
   type PrimitiveKind,
+  type PrimitiveType,
   type RecordType,
   shortName,
   type UnionType,
@@ -35,30 +37,47 @@ export function fieldPlaces(written: RecordType, wanted: RecordType): number[] {
 }
 
 /** The branch that a written type is read as: one of the same name if there is one. −1 if none fits. */
-export function branchFor(written: AvroType, { branches }: UnionType): number {
+export function branchFor(written: AvroType, wanted: UnionType): number {
+  // A double holds more integers than a float.
+  const promotions = (PROMOTIONS[written.kind] ?? []).toSorted((a, b) => Number(a === 'float') - Number(b === 'float'))
   const isSame = (branch: AvroType): boolean => branch.kind === written.kind
   const tests = [
     (branch: AvroType) => isSame(branch) && (!('name' in branch) || branch.name === (written as Named).name),
     (branch: AvroType) => isSame(branch) && hasName(written as Named, branch as Named),
-    (branch: AvroType) => isSame(branch) && branch.kind === 'record',
-    (branch: AvroType) => (PROMOTIONS[written.kind] ?? []).includes(branch.kind as PrimitiveKind),
+    (branch: AvroType) => isSame(branch) && branch.kind === 'record' && !hasSeveralRecords(wanted),
+    ...promotions.map((kind) => (branch: AvroType) => branch.kind === kind),
   ]
   for (const test of tests) {
-    const index = branches.findIndex(test)
+    const index = wanted.branches.findIndex(test)
     if (index >= 0) return index
   }
   return -1
 }
 
-/** Throws FormatError if an enumeration or a fixed type is another one. Records may have any name, as in Java. */
+/** In such a union the name is a part of the value: `Refunded` must not be read as `Paid`, although they have the same fields. */
+export function hasSeveralRecords({ branches }: UnionType): boolean {
+  return branches.filter(({ kind }) => kind === 'record').length > 1
+}
+
+/** Throws FormatError unless the wanted type is a record of the same name, or has one as a branch. */
+export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void {
+  const candidates = wanted.kind === 'union' ? wanted.branches : [wanted]
+  if (candidates.some((type) => type.kind === 'record' && hasName(written, type))) return
+  throw new FormatError(`${written.name} was written, and the wanted schema has no record of this name there`)
+}
+
+/** Throws FormatError if an enumeration or a fixed type is another one. A record without alternatives may have any name, as in Java. */
 export function checkNames(written: Named, wanted: Named): void {
   if (!hasName(written, wanted)) throw new FormatError(`${written.name} was written, and ${wanted.name} is wanted`)
 }
 
-/** Throws FormatError if the same integer has another meaning: it would be wrong by a factor, and nobody would notice. */
-export function checkLogical(written: Logical | null, wanted: Logical | null): void {
-  if (written === null || wanted === null || written.as !== wanted.as) return
-  const [before, after] = [meaningOf(written), meaningOf(wanted)]
+/** Throws FormatError if the same bytes have another meaning, such as an integer in another unit. */
+export function checkLogical(written: PrimitiveType | FixedType, wanted: PrimitiveType | FixedType): void {
+  const isDecimal = written.logical?.as === 'decimal' || wanted.logical?.as === 'decimal'
+  // A logical type may be added or removed. But the bytes of a decimal are no text.
+  const isPlain = written.logical === null || wanted.logical === null
+  if (isPlain && !(isDecimal && written.kind !== wanted.kind)) return
+  const [before, after] = [written, wanted].map(({ kind, logical }) => (logical === null ? kind : meaningOf(logical)))
   if (before !== after) throw new FormatError(`${before} was written, and ${after} is wanted`)
 }
 

@@ -6,10 +6,19 @@
  * makes the bytes of the tests.
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
+import { ByteWriter } from '../byte-writer.ts'
 import { integerFromBytes } from '../decimal-text.ts'
 import { uuidText, type ValueMaker } from '../value-maker.ts'
 import { defaultBytes } from './avro-defaults.ts'
-import { branchFor, checkLogical, checkNames, fieldPlaces, PROMOTIONS } from './avro-match.ts'
+import {
+  branchFor,
+  checkLogical,
+  checkNames,
+  checkRecordIsWanted,
+  fieldPlaces,
+  hasSeveralRecords,
+  PROMOTIONS,
+} from './avro-match.ts'
 import type {
   AvroField,
   AvroType,
@@ -21,13 +30,22 @@ import type {
 } from './avro-schema.ts'
 import { avroSkipper } from './avro-skip.ts'
 
+const BOOLEANS = [false, true]
+
 export type Read<T> = (from: ByteReader) => T
 
 /** `written` is the schema of the bytes. Throws FormatError if the two schemas do not fit. */
 export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
-  // Confluent's serializer writes the bytes as they are if they are the whole value.
-  const isWhole = written.kind === 'bytes' && written.logical === null && wanted.kind === 'bytes'
-  return isWhole ? (from) => make.bytes(from.take(from.left)) : new Compiler(make).read(written, wanted)
+  if (written.kind !== 'bytes' || written.logical !== null) return new Compiler(make).read(written, wanted)
+  // Confluent's serializer writes the bytes without their length if they are the whole value.
+  if (wanted.kind === 'bytes' && wanted.logical === null) return (from) => make.bytes(from.take(from.left))
+  const read = new Compiler(make).read(written, wanted)
+  return (from) => {
+    const to = new ByteWriter()
+    to.zigzag(from.left)
+    to.bytes(from.take(from.left))
+    return read(new ByteReader(to.take()))
+  }
 }
 
 class Compiler<T> {
@@ -48,6 +66,7 @@ class Compiler<T> {
     if (written.kind === 'enum' && wanted.kind === 'enum') return this.#symbol(written, wanted)
     if (written.kind === 'fixed' && wanted.kind === 'fixed') {
       checkNames(written, wanted)
+      checkLogical(written, wanted)
       const { size } = written
       if (size !== wanted.size)
         throw new FormatError(`${wanted.name} has ${wanted.size} bytes, and was written with ${size}`)
@@ -61,6 +80,7 @@ class Compiler<T> {
     const readers = written.branches.map((branch, index): Read<T> => {
       if (written === wanted) return this.#named(this.read(branch, branch), written.names[index]!)
       try {
+        if (branch.kind === 'record' && hasSeveralRecords(written)) checkRecordIsWanted(branch, wanted)
         return this.read(branch, wanted)
       } catch (error) {
         return () => {
@@ -73,7 +93,7 @@ class Compiler<T> {
 
   #intoUnion(written: AvroType, wanted: UnionType): Read<T> {
     const index = branchFor(written, wanted)
-    if (index < 0) throw new FormatError(`no type of the union fits ${written.kind}`)
+    if (index < 0) throw new FormatError(`no type of the union fits ${'name' in written ? written.name : written.kind}`)
     return this.#named(this.read(written, wanted.branches[index]!), wanted.names[index]!)
   }
 
@@ -144,7 +164,7 @@ class Compiler<T> {
       const names: string[] = []
       const values: T[] = []
       forItems(from, () => {
-        names.push(from.text(Number(from.zigzag())))
+        names.push(from.validText(Number(from.zigzag())))
         values.push(read(from))
       })
       return make.map(names, values)
@@ -167,12 +187,12 @@ class Compiler<T> {
     if (!(PROMOTIONS[written.kind] ?? [written.kind]).includes(wanted.kind)) {
       throw new FormatError(`${written.kind} was written, and ${wanted.kind} is wanted`)
     }
-    checkLogical(written.logical, wanted.logical)
+    checkLogical(written, wanted)
     switch (wanted.kind) {
       case 'null':
         return () => make.null
       case 'boolean':
-        return (from) => make.boolean(from.byte() !== 0)
+        return (from) => make.boolean(oneOf(BOOLEANS, from.byte()))
       case 'int':
       case 'long':
         return this.#integer(wanted)
@@ -182,7 +202,7 @@ class Compiler<T> {
       case 'bytes':
         return this.#bytes(wanted, (from) => Number(from.zigzag()))
       default:
-        return (from) => make.string(from.text(Number(from.zigzag())))
+        return (from) => make.string(from.validText(Number(from.zigzag())))
     }
   }
 
@@ -198,9 +218,13 @@ class Compiler<T> {
     // A float that is read as a double keeps its value, and gets no digits that it does not have.
     if (written === 'float') return (from) => make.float(from.float())
     if (written === 'double') return (from) => make.double(from.double())
-    return wanted === 'float'
-      ? (from) => make.float(Math.fround(Number(from.zigzag())))
-      : (from) => make.double(Number(from.zigzag()))
+    return (from) => {
+      const integer = from.zigzag()
+      const number = wanted === 'float' ? Math.fround(Number(integer)) : Number(integer)
+      if (BigInt(number) !== BigInt(integer))
+        throw new FormatError(`${integer} was written, which a ${wanted} cannot hold`)
+      return make[wanted](number)
+    }
   }
 
   #bytes({ logical }: Pick<PrimitiveType, 'logical'>, length: (from: ByteReader) => number): Read<T> {

@@ -85,7 +85,12 @@ export function parseAvro(schema: string, references: readonly string[] = []): A
 
 /** A primitive type may stand there as a plain word, without the quotes of JSON. */
 function readJson(schema: string): unknown {
-  return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema)
+  return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema, withBigints)
+}
+
+/** The default of a long may have more digits than a number. */
+function withBigints(_name: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
+  return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value
 }
 
 /** Without its namespace. */

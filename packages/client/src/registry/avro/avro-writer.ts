@@ -4,12 +4,16 @@
  */
 import { nearest } from '@ottla/base/nearest.ts'
 import { msOfDate } from '@ottla/base/time/iso-time.ts'
-import type { ByteWriter } from '../byte-writer.ts'
+import { ByteReader } from '../byte-reader.ts'
+import { ByteWriter } from '../byte-writer.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
+import { float32, hasProperties, type Properties, utf8Text } from '../exact-values.ts'
+import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import type { StoredTime } from '../value-maker.ts'
 import { defaultBytes } from './avro-defaults.ts'
+import { avroReader } from './avro-reader.ts'
 import type {
   AvroField,
   AvroType,
@@ -23,8 +27,6 @@ import type {
 
 /** Throws ValueError if the value has another type. What was written before is of no use then. */
 export type Write = (to: ByteWriter, value: unknown) => void
-
-type Values = Readonly<Record<string, unknown>>
 
 const INT_MIN = -(2 ** 31)
 const INT_MAX = 2 ** 31 - 1
@@ -68,7 +70,7 @@ class Compiler {
     const fields = type.fields.map((field) => ({ name: field.name, write: this.#field(field) }))
     const names = new Set(fields.map(({ name }) => name))
     entry.write = (to, value) => {
-      if (!isObject(value)) throw wrongType(`an object (${type.name})`, value)
+      if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
       for (const name in value) if (!names.has(name) && value[name] !== undefined) throw unknownField(name, type)
       for (const { name, write } of fields) {
         try {
@@ -108,12 +110,12 @@ class Compiler {
   #map(values: AvroType): Write {
     const write = this.write(values)
     return (to, value) => {
-      if (!isObject(value)) throw wrongType('an object', value)
+      if (!hasProperties(value)) throw wrongType('an object', value)
       const entries = Object.entries(value).filter(([, item]) => item !== undefined)
       if (entries.length > 0) to.zigzag(entries.length)
       for (const [name, item] of entries) {
-        to.text(name)
         try {
+          to.text(utf8Text(name))
           write(to, item)
         } catch (error) {
           throw errorWithin(name, error)
@@ -125,17 +127,15 @@ class Compiler {
 
   #union(type: UnionType): Write {
     const writers = type.branches.map((branch) => this.write(branch))
-    const tests = type.branches.map(testOf)
-    // A double keeps all digits of a number, a float does not.
-    const order = [...tests.keys()].toSorted((a, b) => Number(isFloat(type, a)) - Number(isFloat(type, b)))
+    const branchOf = branchChooser(type, writers)
     const names = type.names.map((name, index) => ({ short: name, full: fullName(type.branches[index]!) }))
     const hasNames = names.some(({ short }) => short !== null)
     return (to, value) => {
-      const isNamed = hasNames && isObject(value)
+      const isNamed = hasNames && hasProperties(value)
       const key = isNamed ? onlyKey(value) : null
       const index = isNamed
         ? names.findIndex(({ short, full }) => short !== null && key !== null && (short === key || full === key))
-        : (order.find((one) => tests[one]!(value)) ?? -1)
+        : branchOf(value)
       if (index < 0) throw wrongType(isNamed ? `one of ${choices(type)}` : unionText(type), value)
       to.zigzag(index)
       writers[index]!(to, isNamed ? value[key!] : value)
@@ -143,15 +143,43 @@ class Compiler {
   }
 }
 
-function isFloat({ branches }: UnionType, index: number): boolean {
-  return branches[index]!.kind === 'float'
+/** Returns the index of the branch for a value, or −1. A branch that returns the value unchanged goes before one that converts it. */
+function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
+  const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
+  const isConverting = (branch: AvroType): boolean => 'logical' in branch && branch.logical !== null
+  const hasChoice = branches.filter(({ kind }) => kind !== 'null').length > 1
+  const unchanged = tests.map(({ branch, index, fits }) => {
+    if (!hasChoice || !isConverting(branch)) return { branch, index, fits }
+    const comesBack = roundTripTest(branch, writers[index]!)
+    return { branch, index, fits: (value: unknown) => fits(value) && comesBack(value) }
+  })
+  // A double keeps all digits of a number, a float does not.
+  const order = unchanged.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
+  order.push(...tests.filter(({ branch }) => hasChoice && isConverting(branch)))
+  return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
+}
+
+/** For a logical type, and values that fit it. Its values are texts or Dates. */
+function roundTripTest(type: AvroType, write: Write): (value: unknown) => boolean {
+  const read = avroReader(plainValues('bigint'), type)
+  const to = new ByteWriter()
+  return (value) => {
+    if (typeof value !== 'string') return msOfDate(value) !== null
+    write(to, value)
+    const bytes = to.take()
+    try {
+      return read(new ByteReader(bytes)) === value
+    } catch {
+      return false
+    }
+  }
 }
 
 function fullName(type: AvroType): string | null {
   return type.kind === 'record' ? type.name : null
 }
 
-function onlyKey(value: Values): string | null {
+function onlyKey(value: Properties): string | null {
   const [key, ...others] = Object.keys(value)
   return key === undefined || others.length > 0 ? null : key
 }
@@ -173,7 +201,7 @@ function testOf(type: AvroType): (value: unknown) => boolean {
       return Array.isArray
     case 'record':
     case 'map':
-      return isObject
+      return hasProperties
     case 'enum':
       return (value) => type.symbols.includes(value as string)
     case 'union':
@@ -259,13 +287,8 @@ function primitiveWriter({ kind, logical }: PrimitiveType): Write {
         to.bytes(bytes)
       }
     default:
-      return logical === null ? writeText : (to, value) => to.text(uuidFrom(value))
+      return logical === null ? (to, value) => to.text(utf8Text(value)) : (to, value) => to.text(uuidFrom(value))
   }
-}
-
-function writeText(to: ByteWriter, value: unknown): void {
-  if (typeof value !== 'string') throw wrongType('a text', value)
-  to.text(value)
 }
 
 function integerWriter(kind: 'int' | 'long', logical: Logical | null): Write {
@@ -285,19 +308,27 @@ function integerFrom(value: unknown, kind: 'int' | 'long'): number | bigint {
 
 /** As plain-values.ts gives it, or the stored integer itself. */
 function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): number | bigint {
-  if (typeof value === 'string') return integerFrom(timeFromText(value, time), 'long')
   const ms = time.of === 'instant' ? msOfDate(value) : null
-  if (ms !== null) return BigInt(ms) * 10n ** BigInt(time.digits - 3)
+  if (ms !== null || typeof value === 'string') {
+    const stored = ms === null ? timeOfText(value as string, time) : BigInt(ms) * 10n ** BigInt(time.digits - 3)
+    if (BigInt.asIntN(LONG_BITS, stored) !== stored) throw new ValueError('the time is out of range for its type')
+    return stored
+  }
   if (typeof value === 'number' || typeof value === 'bigint') return integerFrom(value, kind)
   throw wrongType(time.of === 'instant' ? 'a Date' : `a ${time.of === 'date' ? 'date' : 'time'} as text`, value)
 }
 
+/** Digits are the stored integer of a timestamp. For a date they are ambiguous: `20260501`. */
+function timeOfText(text: string, time: StoredTime): bigint {
+  const isTimestamp = time.of === 'instant' || time.of === 'local'
+  return isTimestamp && /^-?\d{1,19}$/.test(text) ? BigInt(text) : timeFromText(text, time)
+}
+
 function numberWriter(kind: 'float' | 'double'): Write {
+  if (kind === 'float') return (to, value) => to.float(float32(value))
   return (to, value) => {
     if (typeof value !== 'number') throw wrongType('a number', value)
-    if (kind === 'double') return to.double(value)
-    if (Number.isFinite(value) && !Number.isFinite(Math.fround(value))) throw wrongType('a number with 32 bits', value)
-    to.float(value)
+    to.double(value)
   }
 }
 
@@ -319,10 +350,6 @@ function decimalBytes(logical: Logical, value: unknown): Buffer {
   const unscaled = decimalFromText(String(value), scale)
   if (String(unscaled).replace('-', '').length > precision) throw wrongType(`a number of ${precision} digits`, value)
   return bytesOfInteger(unscaled)
-}
-
-function isObject(value: unknown): value is Values {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
 }
 
 function unknownField(name: string, type: RecordType): ValueError {

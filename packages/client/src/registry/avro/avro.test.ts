@@ -238,3 +238,82 @@ test('any bytes are decoded or refused, also where a part of them is passed over
     assert.throws(() => decode(schema, Buffer.from(hex, 'hex'), { as: record([]) }), /more items|too early/)
   }
 })
+
+const logical = (type: string, logicalType: string) => ({ type, logicalType })
+const decimal = (scale: number) => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
+
+test('a value that would be read back as another one is not written', () => {
+  const map = { type: 'map', values: 'int' }
+  const nullable = record([{ name: 'city', type: ['null', 'string'] }])
+  for (const [schema, value, reason] of [
+    [map, new Map([['a', 1]]), /not an object of the type Map/],
+    [map, new Set(['a']), /type Set/],
+    [nullable, Promise.resolve({ city: 'Rome' }), /type Promise/],
+    [['null', nullable], dateOf(5), /type Date/],
+    ['string', '😀'.slice(1), /lone surrogate/],
+    [map, { '\ud83d': 1 }, /lone surrogate/],
+    ['float', 1e-50, /32 bits/],
+    [logical('int', 'date'), '20260501', /no time like/],
+    [logical('int', 'time-millis'), '24:00:00', /no time like/],
+    [logical('long', 'timestamp-nanos'), dateOf(2e13), /out of range/],
+    [record([{ name: 'n', type: 'int', default: 2 ** 31 }]), {}, /default of the field "n"/],
+    [record([{ name: 'n', type: 'long', default: 2 ** 63 }]), {}, /default of the field "n"/],
+    [record([{ name: 'n', type: 'bytes', default: '€' }]), {}, /default of the field "n"/],
+  ] as const) {
+    assert.throws(() => encode(schema, value), reason)
+  }
+})
+
+test('a union takes the branch that returns a value unchanged', () => {
+  const [date, millis] = [logical('int', 'date'), logical('long', 'timestamp-millis')]
+  for (const [schema, value, branch] of [
+    [[date, 'string'], '10115', 1],
+    [[date, 'string'], '2026-05-01', 0],
+    [[date, 'long'], 5, 1],
+    [[millis, 'double'], 5, 1],
+    [[millis, 'string'], '2026-05-01T12:00:00Z', 1],
+    [[{ type: 'map', values: 'int' }, millis], dateOf(5), 1],
+    [[decimal(2), 'string'], '1.5', 1],
+    [[decimal(2), 'string'], '1.50', 0],
+  ] as const) {
+    const bytes = encode(schema, value)
+    assert.deepEqual([decode(schema, bytes), bytes[0]! / 2], [value, branch])
+  }
+  assert.equal(moved('1.5', [decimal(2), 'boolean'], [decimal(2), 'boolean']), '1.50')
+})
+
+test('the default of a long keeps its digits', () => {
+  const type = parseAvro(
+    '{"type":"record","name":"A","fields":[{"name":"n","type":"long","default":9223372036854775807}]}',
+  )
+  const read = avroReader(plainValues('bigint'), typeOf(record([])), type)
+  assert.deepEqual(read(new ByteReader(Buffer.alloc(0))), { n: 2n ** 63n - 1n })
+})
+
+test('a value that the wanted type cannot hold is not read', () => {
+  const events = (...names: string[]) => names.map((name) => record([{ name: 'cents', type: 'int' }], { name }))
+  const refunded = { Refunded: { cents: 5 } }
+  const fixed = (scale: number) => ({ ...decimal(scale), type: 'fixed', name: 'D', size: 4 })
+  for (const [value, written, wanted, reason] of [
+    [2n ** 63n - 1n, 'long', logical('long', 'timestamp-millis'), /out of range for a Date/],
+    [2 ** 31 - 1, 'int', logical('int', 'date'), /out of range for a date/],
+    [86_400_000_000, 'long', logical('long', 'time-micros'), /out of range for a time of day/],
+    [-1, 'int', logical('int', 'time-millis'), /out of range for a time of day/],
+    [2n ** 53n + 1n, 'long', 'double', /a double cannot hold/],
+    [2 ** 24 + 1, 'int', 'float', /a float cannot hold/],
+    [Buffer.from([255]), 'bytes', 'string', /not valid UTF-8/],
+    ['0.65', decimal(2), 'string', /a decimal with 2 places was written, and string/],
+    ['0.65', fixed(2), fixed(3), /2 places was written, and a decimal with 3/],
+    [refunded, events('Paid', 'Refunded'), events('Paid', 'Held'), /Refunded was written/],
+    [refunded, events('Paid', 'Refunded'), ['null', ...events('Paid')], /Refunded was written/],
+    [refunded, events('Paid', 'Refunded'), events('Paid')[0], /Refunded was written/],
+    [{ cents: 5 }, events('Refunded')[0], events('Paid', 'Held'), /no type of the union fits Refunded/],
+  ] as const) {
+    assert.throws(() => moved(value, written, wanted), reason)
+  }
+  assert.equal(moved(2 ** 24 + 1, 'int', ['float', 'double']), 2 ** 24 + 1)
+  assert.equal(moved('\ufffd', 'string', 'string'), '\ufffd')
+  assert.throws(() => decode('long', Buffer.from('ffffffffffffffffff03', 'hex')), /more than 64 bits/)
+  const [micros, infinity] = [logical('long', 'timestamp-micros'), String(2n ** 63n - 1n)]
+  assert.equal(moved(infinity, micros, micros), infinity)
+})

@@ -10,6 +10,7 @@ import { type ByteReader, FormatError } from '../byte-reader.ts'
 import type { RegisteredSchema } from '../registered-schema.ts'
 import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { ValueError } from '../value-error.ts'
+import { parseExactly, stringifyExactly } from './exact-json.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -28,8 +29,7 @@ export class JsonKind implements SchemaKind {
     const validate = validator(schema)
     const { title } = jsonOf(schema.text) as { title?: unknown }
     const encode = (value: unknown): Buffer => {
-      const text = JSON.stringify(value)
-      if (text === undefined) throw new ValueError(`JSON has no form for a value of the type ${typeof value}`)
+      const text = stringifyExactly(value)
       // As its readers get it: a Date is a text there.
       check(validate, JSON.parse(text))
       return Buffer.from(text)
@@ -40,7 +40,7 @@ export class JsonKind implements SchemaKind {
   /** The schema that was written is not needed to read JSON. */
   reader(): Decode {
     return (_head: ByteReader, body: ByteReader) => {
-      const value: unknown = JSON.parse(UTF8.decode(body.take(body.left)))
+      const value = parseExactly(UTF8.decode(body.take(body.left)))
       if (this.#validate !== null) check(this.#validate, value)
       return value
     }

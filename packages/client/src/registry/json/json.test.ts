@@ -43,3 +43,28 @@ test('no record keeps the program busy for ever', () => {
   assert.throws(() => read({ uniqueItems: true }, '[{"a":1,"b":2},{"b":2,"a":1}]'), /uniqueItems/)
   assert.equal((read({ uniqueItems: true }, '[{"a":1},[["a",1]],"1",1]') as unknown[]).length, 4)
 })
+
+test('a value that JSON would change is rejected', () => {
+  const values = [
+    Number.NaN,
+    -1 / 0,
+    new Map([[1, 2]]),
+    new Set([1]),
+    Promise.resolve(1),
+    dateOf(Number.NaN),
+    [undefined],
+  ]
+  for (const value of [...values, new Error('x'), new Uint8Array(1), () => {}, Symbol('x')]) {
+    assert.throws(() => moved({}, { a: [{ b: value }] }), /^FormatError: a\.0\.b/)
+  }
+})
+
+test('a number is read with all its digits, or not at all', () => {
+  for (const literal of ['9007199254740993', '-12345678901234567.89', '0.1234567890123456789', '1e999', '1e-999']) {
+    assert.throws(() => read({}, `{"id":${literal}}`), { message: `id: ${literal} does not fit into a number` })
+  }
+  const exact = ['9007199254740992', '0.10000000000000001', '1152921504606846976', '1.50000000000000000000', '0e100']
+  for (const literal of [...exact, String(2 ** 60), String(0.1 + 0.2), '5e-324', '"9007199254740993"']) {
+    assert.deepEqual(read({}, `[${literal}]`), [JSON.parse(literal)])
+  }
+})

@@ -1,10 +1,12 @@
 /** Protobuf with a schema registry. */
+import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../registered-schema.ts'
-import type { Decode, KindOptions, SchemaKind, SchemaWriter } from '../schema-kind.ts'
+import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import { type Check, resolutionCheck } from './protobuf-match.ts'
 import { MessageReader } from './protobuf-reader.ts'
 import { messageAt, type NamedMessage, namedMessage, parseProtobuf, readPlace } from './protobuf-schema.ts'
 import { encodeMessage } from './protobuf-writer.ts'
@@ -31,14 +33,17 @@ export class ProtobufKind implements SchemaKind {
   }
 
   reader(written: RegisteredSchema): Decode {
-    const schema = parseProtobuf(written.text, written.references)
+    const schema = compiled(() => parseProtobuf(written.text, written.references))
+    const checks = new Map<protobuf.Type, Check>()
     const wanted = this.#wanted
     return (head: ByteReader, body: ByteReader) => {
       const type = messageAt(schema, readPlace(head))
       if (wanted !== null && wanted.fullName !== type.fullName) {
         throw new FormatError(`the message is ${type.fullName.slice(1)}, and ${wanted.fullName.slice(1)} is wanted`)
       }
-      return this.#reader.read(wanted ?? type, body.take(body.left))
+      const bytes = body.take(body.left)
+      if (wanted !== null) getOrInsert(checks, type, () => resolutionCheck(type, wanted))(bytes)
+      return this.#reader.read(wanted ?? type, bytes)
     }
   }
 

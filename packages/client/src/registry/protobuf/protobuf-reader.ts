@@ -21,7 +21,10 @@ export class MessageReader<T> {
   }
 
   read(type: protobuf.Type, body: Buffer): T {
-    return this.#message(type, type.decode(body))
+    const reader = protobuf.Reader.create(body)
+    // For proto2 the library would substitute U+FFFD for invalid UTF-8.
+    reader.string = reader.stringVerify
+    return this.#message(type, type.decode(reader))
   }
 
   #message(type: protobuf.Type, message: Message): T {
@@ -53,12 +56,9 @@ export class MessageReader<T> {
   }
 
   #map(field: protobuf.MapField, map: Readonly<Record<string, unknown>>): T {
-    // The library makes eight characters of a 64-bit key.
-    const isLong = /64$/.test(field.keyType)
-    const isUnsigned = /^u|^fixed/.test(field.keyType)
-    const nameOf = (key: string): string => (isLong ? String(protobuf.util.longFromHash(key, isUnsigned)) : key)
     const items = Object.values(map).map((item) => this.#value(field, item))
-    return this.#make.map(Object.keys(map).map(nameOf), items)
+    const keys = Object.keys(map).map((key) => keyText(field.keyType, key))
+    return this.#make.map(keys, items)
   }
 
   #entries({ fields }: protobuf.Type, entries: readonly Message[]): T {
@@ -111,8 +111,15 @@ function ownValue(stored: Readonly<Record<string, unknown>>, field: Field): unkn
   return field.bytes ? Buffer.alloc(0) : field.defaultValue
 }
 
-export function fieldName({ name }: Field, names: MessageStyle['names']): string {
-  return names === 'proto' ? name : protobuf.util.camelCase(name)
+/** The library makes eight characters of a 64-bit key. */
+export function keyText(keyType: string, key: string): string {
+  return keyType.endsWith('64') ? String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType))) : key
+}
+
+/** `user_id` keeps its name if the message also has `userId`. */
+export function fieldName({ name, parent }: Field, names: MessageStyle['names']): string {
+  const camel = names === 'proto' ? name : protobuf.util.camelCase(name)
+  return camel !== name && Object.hasOwn((parent as protobuf.Type).fields, camel) ? name : camel
 }
 
 /** The library has an object for an integer of 64 bits. */

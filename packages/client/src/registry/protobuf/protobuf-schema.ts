@@ -5,6 +5,7 @@
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import type { ReferencedSchema } from '../registered-schema.ts'
+import { addGoogleTypes, wellKnownText } from './well-known-imports.ts'
 
 export interface ProtobufSchema {
   /** The messages of the file itself, in its order. */
@@ -24,15 +25,23 @@ export function parseProtobuf(schema: string, references: readonly ReferencedSch
     for (const name of names) {
       if (known.has(name)) continue
       known.add(name)
-      const text = imported.get(name)
-      const common = protobuf.common.get(name)
-      if (text !== undefined) add(protobuf.parse(text, root, { keepCase: true }).imports ?? [])
-      else if (common !== null) root.addJSON(common.nested ?? {})
+      const text = imported.get(name) ?? wellKnownText(name)
+      if (text === null) addGoogleTypes(root, name)
+      else add(importsOf(protobuf.parse(text, root, { keepCase: true })))
     }
   }
-  add(own.imports ?? [])
+  add(importsOf(own))
   root.resolveAll()
   return { messages }
+}
+
+function importsOf({ imports = [], weakImports = [] }: protobuf.IParserResult): string[] {
+  return [...imports, ...weakImports]
+}
+
+/** Readers skip a number that a closed enum lacks. Enums of proto2 are closed. */
+export function isClosed(type: protobuf.Enum): boolean {
+  return (type as unknown as { _features: { enum_type?: string } })._features.enum_type === 'CLOSED'
 }
 
 function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {

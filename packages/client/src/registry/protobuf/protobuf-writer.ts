@@ -2,11 +2,11 @@
 import { nearest } from '@ottla/base/nearest.ts'
 import { msOfDate } from '@ottla/base/time/iso-time.ts'
 import protobuf, { type Field } from 'protobufjs'
+import { float32, hasProperties, type Properties, utf8Text } from '../exact-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { fieldName, isMapEntry } from './protobuf-reader.ts'
-
-type Values = Readonly<Record<string, unknown>>
+import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
 const NANOS_PER_SECOND = 1_000_000_000n
@@ -18,14 +18,16 @@ export function encodeMessage(type: protobuf.Type, value: unknown): Uint8Array {
   return type.encode(message(type, value, 0) as unknown as protobuf.Message).finish()
 }
 
-function message(type: protobuf.Type, value: unknown, depth: number): Values {
+function message(type: protobuf.Type, value: unknown, depth: number): Properties {
   if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
-  if (type.fullName === '.google.protobuf.Timestamp' && !isObject(value)) return timestamp(value)
-  if (!isObject(value)) throw wrongType(`an object (${type.name})`, value)
+  if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
+  if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
   const stored: Record<string, unknown> = {}
-  for (const [name, part] of Object.entries(value)) {
+  for (const [name, part] of [...Object.entries(value), ...gettersOf(type, value)]) {
     if (part === undefined || part === null) continue
     const field = fieldOf(type, name)
+    if (Object.hasOwn(stored, field.name))
+      throw new ValueError('the field is given twice, under both of its names', [name])
     try {
       stored[field.name] = fieldValue(field, part, depth + 1)
     } catch (error) {
@@ -36,6 +38,17 @@ function message(type: protobuf.Type, value: unknown, depth: number): Values {
   return stored
 }
 
+/** The fields that an instance of a class has as getters, with their values. */
+function gettersOf(type: protobuf.Type, value: Properties): (readonly [string, unknown])[] {
+  const found = new Set<string>()
+  for (let of = Object.getPrototypeOf(value); of !== null && of !== Object.prototype; of = Object.getPrototypeOf(of)) {
+    for (const name of type.fieldsArray.flatMap((field) => [field.name, fieldName(field, 'camel')])) {
+      if (Object.getOwnPropertyDescriptor(of, name)?.get !== undefined && !Object.hasOwn(value, name)) found.add(name)
+    }
+  }
+  return Array.from(found, (name) => [name, value[name]])
+}
+
 function fieldOf(type: protobuf.Type, name: string): Field {
   const field = type.fieldsArray.find((one) => one.name === name || fieldName(one, 'camel') === name)
   if (field !== undefined) return field
@@ -44,7 +57,7 @@ function fieldOf(type: protobuf.Type, name: string): Field {
   throw new ValueError(`${type.name} has no such field${meant === null ? '' : `: did you mean "${meant}"?`}`, [name])
 }
 
-function check(type: protobuf.Type, stored: Values): void {
+function check(type: protobuf.Type, stored: Properties): void {
   for (const field of type.fieldsArray) {
     if (field.required && stored[field.name] === undefined) throw new ValueError('a value is missing', [field.name])
   }
@@ -56,7 +69,7 @@ function check(type: protobuf.Type, stored: Values): void {
 
 function fieldValue(field: Field, value: unknown, depth: number): unknown {
   if (field instanceof protobuf.MapField) {
-    if (!isObject(value)) throw wrongType('an object', value)
+    if (!hasProperties(value)) throw wrongType('an object', value)
     const items = Object.entries(value).map(([name, item]) => {
       return [checkedKey(field.keyType, name), part(name, () => single(field, item, depth))] as const
     })
@@ -69,7 +82,7 @@ function fieldValue(field: Field, value: unknown, depth: number): unknown {
 }
 
 function entries({ fields }: protobuf.Type, value: unknown, depth: number): unknown {
-  if (!isObject(value)) throw wrongType('an object', value)
+  if (!hasProperties(value)) throw wrongType('an object', value)
   const [keyField, valueField] = [fields['key']!, fields['value']!]
   return Object.entries(value).map(([name, item]) => {
     const text = checkedKey(keyField.type, name)
@@ -88,10 +101,12 @@ function part<T>(name: string | number, make: () => T): T {
 
 /** The names of an object are texts, also where the keys of a map are numbers. */
 function checkedKey(keyType: string, name: string): string {
-  if (keyType === 'string' || (keyType === 'bool' && /^(true|false)$/.test(name))) return name
-  if (!/^-?\d{1,20}$/.test(name)) throw new ValueError(`a key of the type ${keyType} is needed`, [name])
-  integer(keyType, BigInt(name))
-  return String(BigInt(name))
+  if (keyType === 'string') return part(name, () => utf8Text(name))
+  // `007` would be read as `7`, and might replace that entry.
+  const form = keyType === 'bool' ? /^(true|false)$/ : /^(0|-?[1-9]\d{0,19})$/
+  if (!form.test(name)) throw new ValueError(`a key of the type ${keyType} is needed`, [name])
+  if (keyType !== 'bool') integer(keyType, BigInt(name))
+  return name
 }
 
 function single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
@@ -99,17 +114,15 @@ function single({ type, resolvedType }: Field, value: unknown, depth: number): u
   if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
   switch (type) {
     case 'string':
-      return checked(typeof value === 'string', 'a text', value)
+      return utf8Text(value)
     case 'bool':
       return checked(typeof value === 'boolean', 'true or false', value)
     case 'bytes':
       return checked(value instanceof Uint8Array, 'a Buffer', value)
     case 'double':
       return checked(typeof value === 'number', 'a number', value)
-    case 'float': {
-      const isLost = Number.isFinite(value) && !Number.isFinite(Math.fround(value as number))
-      return checked(typeof value === 'number' && !isLost, 'a number with 32 bits', value)
-    }
+    case 'float':
+      return float32(value)
     default:
       return integer(type, value)
   }
@@ -120,10 +133,13 @@ function checked(fits: boolean, needed: string, value: unknown): unknown {
   return value
 }
 
-/** Also a number that the schema has no name for, as newer schemas may have one. */
-function enumValue({ name, values }: protobuf.Enum, value: unknown): unknown {
+/** An open enum also takes a number that the schema has no name for, as newer schemas may have one. */
+function enumValue(type: protobuf.Enum, value: unknown): unknown {
+  const { name, values, valuesById } = type
   const number = typeof value === 'string' && Object.hasOwn(values, value) ? values[value] : value
-  return checked(Number.isInteger(number), `one of ${Object.keys(values).join(', ')} (${name})`, value) && number
+  const fits = typeof number === 'number' && (number | 0) === number && (number in valuesById || !isClosed(type))
+  if (!fits) throw wrongType(`one of ${Object.keys(values).join(', ')} (${name})`, value)
+  return number
 }
 
 /** The library takes integers of 64 bits in two halves. */
@@ -140,15 +156,10 @@ function integer(type: string, value: unknown): unknown {
   return { low: Number(low), high: Number(high), unsigned: isUnsigned }
 }
 
-function timestamp(value: unknown): Values {
+function timestamp(value: unknown): Properties {
   const ms = msOfDate(value)
   if (ms === null && typeof value !== 'string') throw wrongType('a Date', value)
   const nanos = ms === null ? timeFromText(value as string, { of: 'instant', digits: 9 }) : BigInt(ms) * NANOS_PER_MS
   const part = ((nanos % NANOS_PER_SECOND) + NANOS_PER_SECOND) % NANOS_PER_SECOND
   return { seconds: integer('int64', (nanos - part) / NANOS_PER_SECOND), nanos: Number(part) }
-}
-
-function isObject(value: unknown): value is Values {
-  const isPart = typeof value === 'object' && value !== null && !Array.isArray(value)
-  return isPart && !(value instanceof Uint8Array) && msOfDate(value) === null
 }

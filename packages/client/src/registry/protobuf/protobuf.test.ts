@@ -83,3 +83,87 @@ test('a map that a registry has written as a list of entries is a map', () => {
   assert.deepEqual(moved(order, { text }), order)
   assert.deepEqual(moved({}, { text }), { stock: {} })
 })
+
+test('a value that would be read back as another one is not written', () => {
+  for (const [value, reason] of [
+    [{ lines: new Map([['a', {}]]) }, /type Map/],
+    [{ more: [Promise.resolve({ count: 1 })] }, /type Promise/],
+    [{ note: '😀'.slice(1) }, /lone surrogate/],
+    [{ names: { '007': 'x' } }, /a key of the type int64/],
+    [{ flags: { 1: 1 } }, /a key of the type bool/],
+    [{ state: 2 ** 32 }, /one of OPEN, PAID/],
+    [{ ratio: 1e-50 }, /32 bits/],
+    [{ at: '1777636800123' }, /no time like/],
+    [{ big_number: 1, bigNumber: 2 }, /given twice/],
+  ] as const) {
+    assert.throws(() => moved(value), reason)
+  }
+  const text =
+    'syntax = "proto2"; message A { optional E e = 1; optional int32 a_b = 2; optional int32 aB = 3; } enum E { X = 0; }'
+  assert.throws(() => moved({ e: 7 }, { text }), /one of X/)
+  assert.deepEqual(moved({ a_b: 1, aB: 2 }, { text }), { a_b: 1, aB: 2 })
+  class Order {
+    get bigNumber(): number {
+      return 5
+    }
+  }
+  assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
+})
+
+/** `fields` are those of the message A, as it is written and as it is wanted. */
+function resolved(value: object, fields: readonly [string, string], syntax = 'proto3'): unknown {
+  const [written, wanted] = fields.map((own): RegisteredSchema => {
+    return { type: 'PROTOBUF', text: `syntax = "${syntax}"; message A { ${own} }`, references: [] }
+  })
+  const kind = new ProtobufKind({ wanted: wanted!, longs: 'number', message: null })
+  const { place, encode } = kind.writer(written!)
+  const from = new ByteReader(Buffer.concat([place, encode(value)]))
+  return kind.reader(written!)(from, from)
+}
+
+test('a field whose type has changed is read only if it keeps its value', () => {
+  const inner = (type: string) => `message B { ${type} n = 1; } map<string, B> v = 1;`
+  const entries = 'message E { option map_entry = true; string key = 1; int32 value = 2; } repeated E v = 1;'
+  for (const [written, wanted, kept, lost] of [
+    ['int64 v = 1;', 'int32 v = 1;', -5, 2 ** 32],
+    ['int32 v = 1;', 'uint32 v = 1;', 5, -1],
+    ['sint32 v = 1;', 'int32 v = 1;', 0, 1],
+    ['float v = 1;', 'double v = 1;', 0, 1.5],
+    [inner('int64'), inner('int32'), { b: { n: 1 }, a: { n: 0 } }, { a: { n: 2 ** 40 } }],
+    ['map<string, int64> v = 1;', entries, { b: 1, a: 0 }, { a: 2 ** 40 }],
+    ['map<int64, bool> v = 1;', 'map<int32, bool> v = 1;', { 7: true }, { [2 ** 40]: true }],
+  ] as const) {
+    assert.deepEqual(resolved({ v: kept }, [written, wanted]), { v: kept })
+    assert.throws(() => resolved({ v: lost }, [written, wanted]), /A\.v.* would change its value/)
+  }
+  assert.deepEqual(resolved({ v: ['a'] }, ['repeated string v = 1;', 'bytes v = 1;']), { v: Buffer.from('a') })
+  assert.throws(() => resolved({ v: ['a', 'b'] }, ['repeated string v = 1;', 'string v = 1;']), /would change/)
+  const enums = ['enum E { X = 0; Y = 1; } optional E v = 1;', 'enum E { X = 0; } optional E v = 1;'] as const
+  assert.deepEqual(resolved({ v: 'Y' }, enums), { v: 1 })
+  assert.throws(() => resolved({ v: 'Y' }, enums, 'proto2'), /would change/)
+  assert.throws(() =>
+    resolved({ v: Buffer.from([255]) }, ['optional bytes v = 1;', 'optional string v = 1;'], 'proto2'),
+  )
+})
+
+test('well-known files need no reference, in any combination', () => {
+  const types =
+    'calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month'
+  const files = [
+    ...`${types} phone_number postal_address quaternion timeofday`.split(' ').map((name) => `google/type/${name}`),
+    ...'any api type source_context descriptor struct timestamp empty field_mask'
+      .split(' ')
+      .map((name) => `google/protobuf/${name}`),
+    ...['meta', 'type/decimal', 'types/decimal', 'type/variant'].map((name) => `confluent/${name}`),
+  ]
+  const value = { day: { year: 2026, month: 5, day: 1 }, price: { value: Buffer.from([7]), precision: 3, scale: 2 } }
+  const schemaWith = (imports: readonly string[], rest: string): string =>
+    `syntax = "proto3"; ${imports.map((file) => `import "${file}.proto";`).join(' ')} ${rest}`
+  const text = schemaWith(
+    files,
+    `extend google.protobuf.FieldOptions { bool pii = 50001; }
+    message A { google.type.Date day = 1 [(pii) = true]; confluent.type.Decimal price = 2 [(confluent.field_meta) = { tags: ["a"] }]; }`,
+  )
+  assert.deepEqual(moved(value, { text }), value)
+  for (const file of files) assert.deepEqual(moved({}, { text: schemaWith([file], 'message A {}') }), {})
+})

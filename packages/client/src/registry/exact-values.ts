@@ -1,0 +1,28 @@
+/** Checks that the writers of all formats share: each rejects values that would be read back as something else. */
+import { ValueError, wrongType } from './value-error.ts'
+
+export type Properties = Readonly<Record<string, unknown>>
+
+/** Whether the content of a value is in its properties. That of a Map, Set, Date, Error or promise is not, and would be lost. */
+export function hasProperties(value: unknown): value is Properties {
+  if (typeof value !== 'object' || value === null) return false
+  if (Object.getPrototypeOf(value) === Object.prototype) return true
+  const isOrdinary = Object.prototype.toString.call(value) === '[object Object]'
+  return isOrdinary && !(Symbol.iterator in value) && typeof (value as Properties)['then'] !== 'function'
+}
+
+/** UTF-8 cannot encode half of a surrogate pair, which `slice` leaves when it cuts an emoji. */
+export function utf8Text(value: unknown): string {
+  if (typeof value !== 'string') throw wrongType('a text', value)
+  if (!value.isWellFormed()) throw new ValueError('the text has a lone surrogate, which UTF-8 cannot encode')
+  return value
+}
+
+/** A float rounds to 24 bits by definition. It must not turn a number into infinity or zero. */
+export function float32(value: unknown): number {
+  if (typeof value !== 'number') throw wrongType('a number', value)
+  const rounded = Math.fround(value)
+  const isLost = Number.isFinite(value) && value !== 0 && (rounded === 0 || !Number.isFinite(rounded))
+  if (isLost) throw wrongType('a number with 32 bits', value)
+  return value
+}

@@ -1,0 +1,114 @@
+/**
+ * Protobuf reads bytes with any schema, and never compares it with the writer's. Where the type of a field has changed, it truncates an
+ * int64 to an int32, misreads a sint32, keeps the last item of a list, or skips the field. This file finds such values.
+ */
+import protobuf, { type Field, type Type } from 'protobufjs'
+import { FormatError } from '../byte-reader.ts'
+import type { Properties } from '../exact-values.ts'
+import { isMapEntry, keyText } from './protobuf-reader.ts'
+import { isClosed } from './protobuf-schema.ts'
+
+/** Throws FormatError if the wanted schema reads another value than the one that was written. */
+export type Check = (bytes: Buffer) => void
+
+/** A field, or the key or value of a map, with the values that a message has in it. */
+interface Values {
+  readonly type: string
+  readonly message: Type | null
+  readonly items: readonly unknown[]
+}
+
+/** Costs nothing for each record if the schemas differ only by added, removed and renamed fields. */
+export function resolutionCheck(written: Type, wanted: Type): Check {
+  if (isAlike(written, wanted, new Set())) return () => {}
+  return (bytes) => {
+    const [before, after] = [written, wanted].map((message) => {
+      return { type: message.name, message, items: [message.decode(bytes)] }
+    })
+    compare(before!, after!, wanted.name)
+  }
+}
+
+function isAlike(written: Type, wanted: Type, seen: Set<string>): boolean {
+  const pair = `${written.fullName} ${wanted.fullName}`
+  if (seen.has(pair)) return true
+  seen.add(pair)
+  return written.fieldsArray.every((field) => {
+    const other = wanted.fieldsById[field.id]
+    if (other === undefined) return true
+    if (formOf(field) !== formOf(other)) return false
+    const [from, to] = [valueField(field), valueField(other)]
+    const [fromType, toType] = [from.resolvedType, to.resolvedType]
+    if (fromType instanceof protobuf.Type) return toType instanceof protobuf.Type && isAlike(fromType, toType, seen)
+    if (fromType === null) return from.type === to.type
+    if (!(toType instanceof protobuf.Enum)) return false
+    return !isClosed(toType) || Object.values(fromType.values).every((number) => number in toType.valuesById)
+  })
+}
+
+function formOf(field: Field): string {
+  const keyType = keyTypeOf(field)
+  if (keyType !== null) return `map by ${keyType}`
+  // An optional field is in a oneof of its own.
+  const oneof = field.partOf !== null && field.partOf.oneof.length > 1 ? field.partOf.name : ''
+  return `${field.repeated} ${field.delimited} ${oneof}`
+}
+
+function keyTypeOf(field: Field): string | null {
+  if (field instanceof protobuf.MapField) return field.keyType
+  return isMapEntry(field) ? field.resolvedType.fields['key']!.type : null
+}
+
+function valueField(field: Field): Field {
+  return isMapEntry(field) ? field.resolvedType.fields['value']! : field
+}
+
+function compare(before: Values, after: Values, path: string): void {
+  const changed = (): FormatError =>
+    new FormatError(`${path} was written as ${before.type}, and the wanted schema would change its value`)
+  // Bytes may hold an encoded message.
+  const isEmbedded =
+    (before.message === null) !== (after.message === null) && [before.type, after.type].includes('bytes')
+  for (let index = 0; index < Math.max(before.items.length, after.items.length); index++) {
+    const [from, to] = [before.items[index], after.items[index]]
+    if (isEmbedded && from !== undefined && to !== undefined) continue
+    if (before.message === null || after.message === null || from === undefined || to === undefined) {
+      if (scalarText(from) !== scalarText(to)) throw changed()
+      continue
+    }
+    for (const field of before.message.fieldsArray) {
+      const other = after.message.fieldsById[field.id]
+      if (other === undefined) continue
+      const [written, read] = [valuesOf(field, from as Properties), valuesOf(other, to as Properties)]
+      for (const [part, values] of written.entries()) compare(values, read[part] ?? NO_VALUES, `${path}.${other.name}`)
+    }
+  }
+}
+
+const NO_VALUES: Values = { type: '', message: null, items: [] }
+
+/** The values of a field. For a map also its keys, both in the order of the keys. */
+function valuesOf(field: Field, message: Properties): Values[] {
+  const { type, resolvedType } = valueField(field)
+  const form = { type, message: resolvedType instanceof protobuf.Type ? resolvedType : null }
+  const value = Object.hasOwn(message, field.name) ? message[field.name] : undefined
+  const keyType = keyTypeOf(field)
+  if (keyType === null)
+    return [{ ...form, items: value === undefined ? [] : field.repeated ? (value as unknown[]) : [value] }]
+  const entries = field.map
+    ? Object.entries(value ?? {}).map(([key, item]) => [keyText(keyType, key), item] as const)
+    : ((value ?? []) as Properties[]).map((entry) => [String(entry['key']), entry['value'] ?? undefined] as const)
+  const sorted = [...new Map(entries)].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return [
+    { ...form, items: sorted.map(([, item]) => item) },
+    { type: keyType, message: null, items: sorted.map(([key]) => key) },
+  ]
+}
+
+/** The same text for equal values of different types. A missing value equals zero and the empty text. */
+function scalarText(value: unknown): string {
+  if (value instanceof protobuf.Message) return 'a message'
+  if (typeof value === 'string' || value instanceof Uint8Array) return Buffer.from(value).toString('hex')
+  const number = typeof value === 'boolean' ? String(Number(value)) : String(value ?? 0)
+  return number === '0' ? '' : `number ${number}`
+}
