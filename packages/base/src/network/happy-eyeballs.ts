@@ -3,8 +3,10 @@
  * next address is tried 250 ms after the one before, or as soon as that one has failed. The first connection wins. The earlier
  * attempts continue, unlike in Node's own implementation, which ends each attempt except the last after half a second.
  */
+
 import { isIP, type Socket } from 'node:net'
 import { deferred } from '../deferred.ts'
+import { realTime } from '../time/real-time.ts'
 import { type ConnectOptions, NetworkError, networkError } from './network.ts'
 
 /** The time between the attempts for two addresses, in ms. */
@@ -25,7 +27,7 @@ export async function firstToConnect<T extends Dialled>(
   const failed = (error: Error): void => reject(networkError(what, error))
   const race = new AddressRace(dial, { connected: resolve, failed })
   const abort = (): void => reject(signal?.reason)
-  const timer = setTimeout(
+  const timer = realTime.setTimeout(
     () => reject(new NetworkError(`${what}: ${Math.round(timeoutMs)} ms passed`, 'ETIMEDOUT')),
     timeoutMs,
   )
@@ -36,7 +38,7 @@ export async function firstToConnect<T extends Dialled>(
     first = await promise
     return first
   } finally {
-    clearTimeout(timer)
+    realTime.clearTimeout(timer)
     signal?.removeEventListener('abort', abort)
     race.end(first)
   }
@@ -61,7 +63,7 @@ class AddressRace<T extends Dialled> {
   }
 
   #next(): void {
-    clearTimeout(this.#headStart)
+    realTime.clearTimeout(this.#headStart)
     const address = this.#waiting.shift()
     if (address === undefined || this.#isOver) return
     const dialled = this.#dial(address)
@@ -72,12 +74,12 @@ class AddressRace<T extends Dialled> {
       if (this.#waiting.length > 0) this.#next()
       else if (this.#open.size === 0) this.#on.failed(error)
     })
-    if (this.#waiting.length > 0) this.#headStart = setTimeout(() => this.#next(), HEAD_START_MS)
+    if (this.#waiting.length > 0) this.#headStart = realTime.setTimeout(() => this.#next(), HEAD_START_MS)
   }
 
   end(first: T | null): void {
     this.#isOver = true
-    clearTimeout(this.#headStart)
+    realTime.clearTimeout(this.#headStart)
     for (const dialled of this.#open) {
       // An unused socket may still emit an error, which must not end the process.
       if (dialled !== first) dialled.socket.on('error', () => {}).destroy()

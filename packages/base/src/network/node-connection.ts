@@ -1,6 +1,8 @@
 /** A Connection on a socket of Node. Owns the socket from `attach` on, and reports its error to `onClose`. */
+
 import type { Socket } from 'node:net'
 import { assert } from '../assert.ts'
+import { realTime } from '../time/real-time.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from './network.ts'
 import { takenBytesOf } from './onread-socket.ts'
 import type { ReadBuffers } from './read-buffers.ts'
@@ -80,7 +82,7 @@ export class ConnectionOnSocket implements Connection {
   write(parts: readonly Uint8Array[], written?: () => void): void {
     const socket = this.#socket
     if (this.#isEnding || !socket.writable) {
-      if (written !== undefined) process.nextTick(written)
+      if (written !== undefined) realTime.nextTick(written)
       return
     }
     const last = parts.length - 1

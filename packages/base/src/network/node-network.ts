@@ -6,11 +6,13 @@
  * writes are dropped. If many peers close at the same time, only some connections are closed in each turn of the event loop. A
  * paused connection notices that its peer has closed only when it resumes or writes.
  */
+
 import net from 'node:net'
 import { deferred } from '../deferred.ts'
 import { presentOpenFilesMax } from '../process/process-limits.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import { PerTurnQueue } from '../time/per-turn-queue.ts'
+import { realTime } from '../time/real-time.ts'
 import { FreeDescriptors } from './free-descriptors.ts'
 import { firstToConnect } from './happy-eyeballs.ts'
 import { listenAddress } from './listen-address.ts'
@@ -150,11 +152,11 @@ function dropLeft(connection: Connection): void {
 async function connectWithTls(options: ConnectOptions, tls: ClientTls): Promise<Connection> {
   const { port, timeoutMs } = options
   const { securedSocket } = await import('./tls/tls-client.ts')
-  const startMs = performance.now()
+  const startMs = realTime.performance.now()
   const { socket } = await firstToConnect(options, (host) => ({
     socket: net.connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }),
   }))
-  const leftMs = Math.max(1, timeoutMs - (performance.now() - startMs))
+  const leftMs = Math.max(1, timeoutMs - (realTime.performance.now() - startMs))
   const secured = await securedSocket(socket, { ...options, tls, timeoutMs: leftMs })
   const connection = new ConnectionOnSocket()
   connection.attach(secured, true, socket)

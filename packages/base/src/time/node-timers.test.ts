@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { systemTimers } from './node-timers.ts'
+import { realTime } from './real-time.ts'
 
 function turns(): Promise<void> {
   const { promise, resolve } = deferred<void>()
@@ -77,6 +78,7 @@ describe('systemTimers', () => {
 
   test('a delay beyond what Node can do does not fire at once', async (context) => {
     context.mock.timers.enable({ apis: ['setTimeout'] })
+    context.mock.method(realTime, 'setTimeout', setTimeout)
     let fired = 0
     systemTimers.after(2 ** 31 + 10, () => fired++)
     context.mock.timers.tick(2 ** 31 - 1)
@@ -85,6 +87,12 @@ describe('systemTimers', () => {
     assert.equal(fired, 0)
     context.mock.timers.tick(1)
     assert.equal(fired, 1)
+  })
+
+  test('timers fire while a test has faked the global ones', async (context) => {
+    context.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] })
+    await systemTimers.sleep(1)
+    await new Promise<void>((resolve) => systemTimers.endOfTurn(resolve))
   })
 
   test('sleep ends by itself or with the reason of the signal, and leaves no timer', async () => {

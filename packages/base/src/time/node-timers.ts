@@ -2,6 +2,7 @@
  * Timers on Node's event loop. Owns the list of callbacks that wait for the end of the turn. One `setImmediate` runs all of them,
  * after the sockets that were ready have been read.
  */
+import { realTime } from './real-time.ts'
 import { sleepWith, type Timer, type Timers } from './timers.ts'
 
 /** Node fires a timer with a longer delay at once. So a longer wait uses several timers. */
@@ -16,12 +17,12 @@ class NodeTimers implements Timers {
   }
 
   endOfTurn(callback: () => void): void {
-    if (this.#queued.push(callback) === 1) setImmediate(this.#runQueued)
+    if (this.#queued.push(callback) === 1) realTime.setImmediate(this.#runQueued)
   }
 
   /** Node runs its tick queue when the microtask queue is empty. */
   soon(callback: () => void): void {
-    process.nextTick(callback)
+    realTime.nextTick(callback)
   }
 
   sleep(delayMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
@@ -42,7 +43,7 @@ class NodeTimers implements Timers {
 
   /** After a callback has thrown, the callbacks behind it still run: they belong to other callers. */
   #putBack(callbacks: (() => void)[]): void {
-    if (this.#queued.length === 0) setImmediate(this.#runQueued)
+    if (this.#queued.length === 0) realTime.setImmediate(this.#runQueued)
     this.#queued = callbacks.concat(this.#queued)
   }
 }
@@ -62,14 +63,14 @@ class NodeTimer implements Timer {
 
   cancel(): void {
     if (this.#timeout === null) return
-    clearTimeout(this.#timeout)
+    realTime.clearTimeout(this.#timeout)
     this.#timeout = null
   }
 
   #arm(): void {
     const delayMs = Math.min(this.#remainingMs, NODE_DELAY_MS_MAX)
     this.#remainingMs -= delayMs
-    this.#timeout = setTimeout(NodeTimer.#fired, delayMs, this)
+    this.#timeout = realTime.setTimeout(NodeTimer.#fired, delayMs, this)
     if (!this.#keepsAlive) this.#timeout.unref()
   }
 

@@ -5,9 +5,11 @@
  * A connection takes its turn when the whole first message of the client is there. Otherwise many clients could open connections, and then
  * send the rest at once.
  */
+
 import type { Socket } from 'node:net'
 import { systemTimers } from '../../time/node-timers.ts'
 import { PerTurnQueue } from '../../time/per-turn-queue.ts'
+import { realTime } from '../../time/real-time.ts'
 import { readHello } from './client-hello.ts'
 
 export const HANDSHAKES_PER_TURN_MAX = 4
@@ -31,17 +33,17 @@ export class HandshakeQueue {
     // A client may reset the connection. Then it closes, too.
     socket.on('error', () => {})
     let code = 'ECONNRESET'
-    const silence = setTimeout(() => {
+    const silence = realTime.setTimeout(() => {
       code = 'ERR_TLS_HANDSHAKE_TIMEOUT'
       socket.destroy()
     }, this.#silenceMsMax)
     const left = (): void => {
-      clearTimeout(silence)
+      realTime.clearTimeout(silence)
       failed(Object.assign(new Error('The client has not begun the handshake'), { code }))
     }
     socket.once('close', left)
     readHello(socket, (hello) => {
-      clearTimeout(silence)
+      realTime.clearTimeout(silence)
       this.#turns.add(() => {
         // It can end while it waits.
         if (socket.destroyed || socket.readableEnded) return void socket.destroy()

@@ -1,7 +1,9 @@
 /** The client's end of TLS: the handshake on a connected socket. */
+
 import { isIP, type Socket } from 'node:net'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { deferred } from '../../deferred.ts'
+import { realTime } from '../../time/real-time.ts'
 import { HandshakeError, NetworkError } from '../network.ts'
 import { handshakeProblem } from './handshake-problem.ts'
 import { contextOptions } from './secure-context.ts'
@@ -24,7 +26,7 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
   const failed = (error: Error): void => reject(handshakeError(what, error, secured))
   const closed = (): void => failed(Object.assign(new Error('closed'), { code: 'ECONNRESET' }))
   const abort = (): void => reject(signal?.reason)
-  const timer = setTimeout(
+  const timer = realTime.setTimeout(
     () => reject(new NetworkError(`${what}: ${Math.round(timeoutMs)} ms passed`, 'ETIMEDOUT')),
     timeoutMs,
   )
@@ -40,7 +42,7 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
     secured.destroy()
     throw error
   } finally {
-    clearTimeout(timer)
+    realTime.clearTimeout(timer)
     signal?.removeEventListener('abort', abort)
     secured.off('close', closed)
     // An error after a failure must not end the process.

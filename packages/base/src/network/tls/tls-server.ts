@@ -4,9 +4,11 @@
  *
  * Changed certificates count for the next connection. Open connections keep theirs.
  */
+
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls'
 import { assert } from '../../assert.ts'
+import { realTime } from '../../time/real-time.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from '../network.ts'
 import { ConnectionOnSocket, plainAddress } from '../node-connection.ts'
 import { carrierOf } from '../onread-socket.ts'
@@ -182,7 +184,7 @@ export class TlsConnection implements Connection {
 
   write(parts: readonly Uint8Array[], written?: () => void): void {
     if (this.#secured !== null) this.#secured.write(parts, written)
-    else if (this.#isClosed) process.nextTick(() => written?.())
+    else if (this.#isClosed) realTime.nextTick(() => written?.())
     else this.#early.push({ parts, written })
   }
 
