@@ -1,5 +1,5 @@
 /**
- * A short run of the installed package, for each version of Node that it supports: a broker on a disk with TLS, logins and access
+ * A short run of the installed package, for each runtime that it supports: a broker on a disk with TLS, logins and access
  * control; records with each compression; groups of both protocols; a transaction; a second start; and the command with its console.
  * package.test.ts runs it where the package is installed, with the paths of a certificate authority, a certificate and its key.
  */
@@ -83,12 +83,15 @@ await served(async (kafka) => {
 
 await served(async (kafka) => await readAll(kafka, { group: 'next', protocol: 'consumer' }))
 
-const command = new URL('./node_modules/ottla/dist/ottla.cjs', import.meta.url).pathname
-const args = [command, 'start', '--data', `${directory}-2`, '--listen', '127.0.0.1:0', '--end-with-stdin']
-const broker = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'ignore'] })
-const [ready] = await once(broker.stdout, 'data')
-const page = await fetch(`http://${/^ready kafka:\/\/(\S+)/.exec(`${ready}`)[1]}/api/v1/cluster`)
-assert.equal(page.status, 200)
-broker.stdin.end()
-assert.deepEqual(await once(broker, 'close'), [0, null])
+// The command is for Node only.
+if (!('Deno' in globalThis || 'Bun' in globalThis)) {
+  const command = new URL('./node_modules/ottla/dist/ottla.cjs', import.meta.url).pathname
+  const args = [command, 'start', '--data', `${directory}-2`, '--listen', '127.0.0.1:0', '--end-with-stdin']
+  const broker = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'ignore'] })
+  const [ready] = await once(broker.stdout, 'data')
+  const page = await fetch(`http://${/^ready kafka:\/\/(\S+)/.exec(`${ready}`)[1]}/api/v1/cluster`)
+  assert.equal(page.status, 200)
+  broker.stdin.end()
+  assert.deepEqual(await once(broker, 'close'), [0, null])
+}
 console.log(`done on ${process.version}`)

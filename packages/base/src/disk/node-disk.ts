@@ -70,7 +70,7 @@ export class NodeDisk implements BlockingDisk {
 
   replaceName(from: string, to: string): Promise<void> {
     const { promise, resolve, reject } = deferred<void>()
-    fs.rename(from, to, (error) => (error === null ? resolve() : reject(diskError('rename', from, error))))
+    fs.rename(from, to, (error) => (error == null ? resolve() : reject(diskError('rename', from, error))))
     return promise
   }
 
@@ -81,7 +81,7 @@ export class NodeDisk implements BlockingDisk {
   removeTree(path: string): Promise<void> {
     const { promise, resolve, reject } = deferred<void>()
     fs.rm(path, { recursive: true, force: true }, (error) =>
-      error === null ? resolve() : reject(diskError('remove', path, error)),
+      error == null ? resolve() : reject(diskError('remove', path, error)),
     )
     return promise
   }
@@ -249,20 +249,21 @@ function readAll(fd: number, into: Uint8Array, position: number): number {
 
 function readOnce(fd: number, into: Uint8Array, position: number): Promise<number> {
   const { promise, resolve, reject } = deferred<number>()
-  fs.read(fd, into, 0, into.length, position, (error, count) => (error === null ? resolve(count) : reject(error)))
+  fs.read(fd, into, 0, into.length, position, (error, count) => (error == null ? resolve(count) : reject(error)))
   return promise
 }
 
+/** Deno passes undefined for no error, where Node passes null. */
 function syncOnce(fd: number): Promise<void> {
   const { promise, resolve, reject } = deferred<void>()
-  fs.fdatasync(fd, (error) => (error === null ? resolve() : reject(error)))
+  fs.fdatasync(fd, (error) => (error == null ? resolve() : reject(error)))
   return promise
 }
 
 /** For directories. Their names are metadata, which fdatasync may leave out. */
 function syncMetadataOnce(fd: number): Promise<void> {
   const { promise, resolve, reject } = deferred<void>()
-  fs.fsync(fd, (error) => (error === null ? resolve() : reject(error)))
+  fs.fsync(fd, (error) => (error == null ? resolve() : reject(error)))
   return promise
 }
 

@@ -10,8 +10,8 @@ import type {
 
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
-    // Warnings of Node about its own new functions are for those who write the code, not for the log.
-    const execArgv = ['--disable-warning=ExperimentalWarning']
+    // Warnings of Node about its own new functions are for those who write the code, not for the log. Deno rejects the flag.
+    const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
     const worker = new Worker(module, { workerData: options.data, execArgv })
     worker.on('message', options.onMessage)
     worker.on('error', options.onFailure)
