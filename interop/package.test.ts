@@ -91,6 +91,38 @@ function load(path) {
 load(require('node:path').resolve(process.argv[2]))
 `
 
+/** Fakes that never fire, in the form of those of Vitest and Jest: each refers to a clock that retains the originals. */
+const FAKE_TIMERS_PROGRAM = `
+function useFakeTimers() {
+  const clock = {}
+  const fake = (owner, name, value) => {
+    clock['_' + name] = owner[name]
+    owner[name] = Object.assign(value, { clock })
+  }
+  for (const timer of ['Timeout', 'Interval', 'Immediate'])
+    for (const verb of ['set', 'clear']) fake(globalThis, verb + timer, () => ({ unref() {} }))
+  globalThis.process = Object.create(process)
+  fake(process, 'nextTick', () => {})
+  fake(globalThis, 'performance', { now: () => 0 })
+}
+
+if (process.argv[3] === 'before') useFakeTimers()
+const { Kafka } = require('ottla')
+const { TestCluster } = require('ottla/testing')
+if (process.argv[3] === 'after') useFakeTimers()
+
+async function main() {
+  const cluster = await TestCluster.start()
+  const kafka = new Kafka({ brokers: cluster.bootstrap })
+  cluster.dropResponses('Produce')
+  await (await kafka.producer({ acks: 1 })).send('greetings', { value: 'hello' })
+  console.log((await cluster.records('greetings')).length + ' records')
+  await kafka.close()
+  await cluster.close()
+}
+main()
+`
+
 /** Writes and reads a record with each kind of schema. */
 const REGISTRY_PROGRAM = `
 const { createServer } = require('node:http')
@@ -131,6 +163,7 @@ main()
 const LIBRARY = `
 import { type BatchResult, type Client, type ConsumerRecord, type FetchedBatch, formats, Kafka, TypedTopic } from 'ottla'
 import { SchemaRegistry } from 'ottla/registry'
+export { TestCluster } from 'ottla/testing'
 
 export const kafka = new Kafka({ brokers: [] })
 export const admin = async () => await kafka.admin()
@@ -413,6 +446,33 @@ test('who does not use NestJS installs nothing of it, and who does gets its tran
   assert.equal(types.output.toString(), '')
 })
 
+test('a test cluster and a client run under fake timers, whether those are installed before or after the import', async () => {
+  writeFileSync(user.of('fake-timers.cjs'), FAKE_TIMERS_PROGRAM)
+  for (const when of ['before', 'after']) {
+    const { output } = await succeed(process.execPath, ['like-jest.cjs', 'fake-timers.cjs', when], { cwd: user.path })
+    assert.equal(output.toString(), '2 records\n')
+  }
+})
+
+/** Returns the output of short-run.mjs. */
+async function shortRun(name: string, [runtime, ...flags]: readonly [string, ...string[]]): Promise<string> {
+  using authority = await CertificateAuthority.make()
+  const { cert, key } = await authority.certify('broker')
+  copyFileSync(`${REPOSITORY}interop/short-run.mjs`, user.of('short-run.mjs'))
+  const args = [...flags, 'short-run.mjs', authority.cert, cert, key, user.of(`${name}-data`)]
+  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  return (await succeed(runtime, args, { cwd: user.path, env })).output.toString()
+}
+
+for (const command of [['bun'], ['deno', 'run', '--allow-all']] as const) {
+  const [runtime] = command
+  test(`the client and a broker with a disk work on ${runtime}`, needsOpenssl, async (t) => {
+    const found = await run(runtime, ['--version']).catch(() => null)
+    if (found?.exitCode !== 0) return t.skip(`${runtime} is not installed`)
+    assert.match(await shortRun(runtime, command), /^done on /)
+  })
+}
+
 for (const [age, findNode] of [
   ['newest', async () => process.execPath],
   ['oldest', oldestNode],
@@ -423,13 +483,8 @@ for (const [age, findNode] of [
     async (t) => {
       const node = await findNode()
       if (node === null) return t.skip('npm does not bring the oldest Node')
-      using authority = await CertificateAuthority.make()
-      const { cert, key } = await authority.certify('broker')
-      copyFileSync(`${REPOSITORY}interop/short-run.mjs`, user.of('short-run.mjs'))
-      const args = ['short-run.mjs', authority.cert, cert, key, user.of(`${age}-data`)]
-      const { output } = await succeed(node, args, { cwd: user.path })
       const { output: version } = await succeed(node, ['--version'])
-      assert.equal(output.toString(), `done on ${version}`)
+      assert.equal(await shortRun(age, [node]), `done on ${version}`)
     },
   )
 }

@@ -14,6 +14,7 @@ const FILES = {
   'packages/ottla/src/index.ts': "export * from '@ottla/client/all.ts'",
   'packages/ottla/src/broker.ts': '',
   'packages/ottla/src/registry.ts': '',
+  'packages/testing/src/index.ts': '',
   'packages/nestjs/src/index.ts': '',
   'packages/client/src/all.ts': `
     export { type Colour, paint, type PaintOptions } from './admin/paint.ts'

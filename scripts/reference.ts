@@ -81,9 +81,16 @@ const PAGES: readonly Page[] = [
   {
     file: 'broker.md',
     title: 'Brokers',
-    about: 'Brokers in the process of a program or test. How to use them: [testing.md](../testing.md).',
+    about: 'Brokers in the process of a program. For tests see [testing.md](../testing.md).',
     module: 'ottla/broker',
     holds: ['packages/broker/'],
+  },
+  {
+    file: 'testing.md',
+    title: 'Test clusters',
+    about: 'A cluster that a test controls. How to use it: [testing.md](../testing.md#javascript-and-typescript).',
+    module: 'ottla/testing',
+    holds: ['packages/testing/'],
   },
   {
     file: 'nestjs.md',
@@ -96,6 +103,7 @@ const PAGES: readonly Page[] = [
 
 const ENTRY_POINTS = [
   ...['index', 'broker', 'registry'].map((name) => `packages/ottla/src/${name}.ts`),
+  'packages/testing/src/index.ts',
   'packages/nestjs/src/index.ts',
 ]
 

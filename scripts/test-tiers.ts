@@ -81,6 +81,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.6,
     },
+    { name: 'test clusters', files: ['packages/testing/src/*'], cores: 0.5 },
     {
       name: 'examples',
       files: ['examples/*', ...within('interop', 'example-programs', 'share-consumer')],

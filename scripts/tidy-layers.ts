@@ -59,6 +59,11 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
   ottla: { imports: ['client', 'protocol'], only: { broker: ['broker.ts', 'config.ts', 'local-cluster.ts'] } },
   // A transport for an application of NestJS, on the client.
   nestjs: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts'] } },
+  // It controls brokers from outside: through their ports and Kafka's protocol.
+  testing: {
+    imports: ['base', 'protocol', 'client'],
+    only: { broker: ['broker.ts', 'config.ts', 'metadata/store/memory-store.ts', 'metadata/store/store-view.ts'] },
+  },
   simulator: { imports: '*' },
   // The benchmark also runs brokers, Apache Kafka and etcd.
   bench: {

@@ -25,6 +25,7 @@ const PUBLIC = {
   index: join(SOURCES, 'ottla/src/index.ts'),
   broker: join(SOURCES, 'ottla/src/broker.ts'),
   registry: join(SOURCES, 'ottla/src/registry.ts'),
+  testing: join(SOURCES, 'testing/src/index.ts'),
   nestjs: join(SOURCES, 'nestjs/src/index.ts'),
 }
 const BROKER = join(SOURCES, 'broker/src/')

@@ -17,7 +17,10 @@ const LEAVE_TIMEOUT_MS = 30_000
 
 /** What is left to know of a broker that serves. */
 export interface Serving
-  extends Pick<Assembly, 'current' | 'brokerId' | 'listeners' | 'partitions' | 'groups' | 'transactions' | 'shares'> {
+  extends Pick<
+    Assembly,
+    'current' | 'brokerId' | 'listeners' | 'requests' | 'partitions' | 'groups' | 'transactions' | 'shares'
+  > {
   /** The port of the operator's HTTP endpoint. Null if there is none. */
   readonly httpPort: number | null
 }
@@ -45,8 +48,8 @@ export async function startServing(
   life.serves()
   parts.links.publish(parts.current.image)
   life.parts.use(parts.links)
-  const { current, brokerId, listeners, partitions, groups, transactions, shares } = parts
-  return { current, brokerId, listeners, partitions, groups, transactions, shares, httpPort }
+  const { current, brokerId, listeners, requests, partitions, groups, transactions, shares } = parts
+  return { current, brokerId, listeners, requests, partitions, groups, transactions, shares, httpPort }
 }
 
 async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPorts): Promise<ScramUser[]> {

@@ -81,6 +81,11 @@ export class Broker implements AsyncDisposable {
     return tellCaller(current.image, brokerId, caller)
   }
 
+  /** For `ottla/testing`, which has it encode the error responses that a test injects. @internal */
+  get requests(): Pick<Serving['requests'], 'refuse'> {
+    return this.#serving.requests
+  }
+
   /** The port of the operator's HTTP endpoint. Null if there is none. */
   get httpPort(): number | null {
     return this.#serving.httpPort

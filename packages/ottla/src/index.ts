@@ -1,5 +1,5 @@
 /**
- * The module `ottla`: producers, consumers and admin functions. This file, broker.ts and packages/nestjs/src/index.ts are the public
+ * The module `ottla`: producers, consumers and admin functions. The entry points that build.ts lists are the public
  * interface of the package. All other code may change in any version.
  *
  *     import { Kafka } from 'ottla'

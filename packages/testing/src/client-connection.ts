@@ -1,0 +1,148 @@
+/**
+ * The connection of a client, as the broker sees it: a proxy around the socket that applies the faults of a test. Responses keep the order
+ * of the requests, so a delayed response also delays the later ones of its connection.
+ */
+import type { Connection, ConnectionHandlers } from '@ottla/base/network/network.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import type { Timer } from '@ottla/base/time/timers.ts'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { DecodeError, Reader } from '@ottla/protocol/bytes.ts'
+import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { readRequestHeader } from '@ottla/protocol/frame.ts'
+import type { ConnectionIdentity, Effect, Faults } from './faults.ts'
+import { FrameSplitter, SIZE_BYTES } from './frame-splitter.ts'
+
+/** The default of `socket.request.max.bytes`. */
+const REQUEST_BYTES_MAX = 104_857_600
+
+export interface ClientConnectionOptions {
+  readonly broker: number
+  readonly faults: Faults
+  /** Encodes the response that fails a request. Both frames begin with their size. */
+  readonly errorResponse: (request: Buffer, error: ErrorName) => Promise<readonly Buffer[]>
+  readonly onClose: () => void
+}
+
+/** A request whose response the client has not got yet. */
+interface Exchange {
+  readonly effect: Effect | null
+  /** Null until it may be sent. */
+  response: readonly Buffer[] | null
+  delay: Timer | null
+}
+
+export class ClientConnection implements Connection, ConnectionIdentity {
+  handlers: ConnectionHandlers = { onData: () => {}, onClose: () => {} }
+  clientId: string | null = null
+  readonly broker: number
+  readonly remoteAddress: string
+  readonly remotePort: number
+  readonly #socket: Connection
+  readonly #options: ClientConnectionOptions
+  readonly #requests = new FrameSplitter(REQUEST_BYTES_MAX)
+  readonly #responses = new FrameSplitter(Number.POSITIVE_INFINITY)
+  /** In the order of the requests. The broker bounds them: it pauses the connection. */
+  readonly #exchanges: Exchange[] = []
+  /** Those of `#exchanges` to which the broker has yet to respond. */
+  readonly #atBroker: Exchange[] = []
+  #isCut = false
+
+  constructor(socket: Connection, options: ClientConnectionOptions) {
+    this.#socket = socket
+    this.#options = options
+    this.broker = options.broker
+    this.remoteAddress = socket.remoteAddress
+    this.remotePort = socket.remotePort
+    socket.handlers = {
+      onData: (bytes) => this.#received(bytes),
+      onClose: (error) => {
+        for (const { delay } of this.#exchanges.splice(0)) delay?.cancel()
+        options.onClose()
+        this.handlers.onClose(error)
+      },
+    }
+  }
+
+  write(parts: readonly Uint8Array[], written?: () => void): void {
+    for (const response of parts.flatMap((part) => this.#responses.push(part))) {
+      const exchange = this.#atBroker.shift()!
+      if (exchange.effect?.type !== 'delay') this.#respond(exchange, [response])
+      else exchange.delay = systemTimers.after(exchange.effect.delayMs, () => this.#respond(exchange, [response]))
+    }
+    if (written !== undefined) systemTimers.soon(written)
+  }
+
+  get bufferedBytes(): number {
+    return this.#socket.bufferedBytes
+  }
+
+  get takenBytes(): number {
+    return this.#socket.takenBytes
+  }
+
+  pause(): void {
+    this.#socket.pause()
+  }
+
+  resume(): void {
+    this.#socket.resume()
+  }
+
+  end(): void {
+    this.#socket.end()
+  }
+
+  destroy(): void {
+    this.#isCut = true
+    this.#socket.destroy()
+  }
+
+  reset(): void {
+    this.destroy()
+  }
+
+  #received(bytes: Buffer): void {
+    try {
+      for (const request of this.#requests.push(bytes)) if (!this.#isCut) this.#forward(request)
+    } catch (error) {
+      // A broker closes the connection after a malformed request, too.
+      if (!(error instanceof RangeError || error instanceof DecodeError)) throw error
+      this.destroy()
+    }
+  }
+
+  #forward(request: Buffer): void {
+    const reader = new Reader(request, SIZE_BYTES, request.length)
+    // Only the body of Produce is read, so the tagged fields of other headers do not matter.
+    const flexibleOf = (key: number): number => (key === Produce.key ? Produce.flexible : Number.POSITIVE_INFINITY)
+    const { apiKey, apiVersion, clientId } = readRequestHeader(reader, flexibleOf)
+    this.clientId = clientId
+    if (apiKey === Produce.key && !expectsResponse(reader, apiVersion)) return this.handlers.onData(request)
+    const exchange: Exchange = { effect: this.#options.faults.take(apiKey, this), response: null, delay: null }
+    this.#exchanges.push(exchange)
+    if (exchange.effect?.type === 'fail') {
+      this.#options.errorResponse(request, exchange.effect.error).then(
+        (response) => this.#respond(exchange, response),
+        () => this.destroy(),
+      )
+      return
+    }
+    this.#atBroker.push(exchange)
+    this.handlers.onData(request)
+  }
+
+  #respond(exchange: Exchange, response: readonly Buffer[]): void {
+    exchange.response = response
+    while (!this.#isCut && this.#exchanges[0]?.response != null) {
+      const next = this.#exchanges.shift()!
+      if (next.effect?.type === 'drop') this.destroy()
+      else this.#socket.write(next.response!)
+    }
+  }
+}
+
+/** `body` is that of a Produce request. The broker rejects a version that it does not serve. */
+function expectsResponse(body: Reader, version: number): boolean {
+  const [first, last] = Produce.versions
+  return version < first || version > last || Produce.request.at(version).read(body).acks !== 0
+}

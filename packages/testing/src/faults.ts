@@ -1,0 +1,91 @@
+/** The faults that a test has injected, and which request gets which. client-connection.ts applies them. */
+import { deferred } from '@ottla/base/deferred.ts'
+import { nearest } from '@ottla/base/nearest.ts'
+import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { API_KEYS, type ApiName } from './api-keys.ts'
+
+/** Selects connections of clients. Those between brokers are never affected. */
+export interface ConnectionFilter {
+  /** Only those to the broker with this id. Default: all brokers. */
+  readonly broker?: number
+  /** Only those of the client with this id. Default: all clients. */
+  readonly clientId?: string
+}
+
+/** Selects the requests that get a fault. */
+export interface FaultOptions extends ConnectionFilter {
+  /** How many requests get the fault. `Infinity`: all until `clear` or `reset`. Default: 1. */
+  readonly count?: number
+}
+
+/** An injected fault. A request gets the oldest fault that matches it, and no other. */
+export interface Fault {
+  /** How many requests have got the fault so far. */
+  readonly hits: number
+  /** Resolves when `count` requests have arrived, or the fault is cleared. */
+  readonly done: Promise<void>
+  /** Later requests do not get the fault. */
+  clear(): void
+}
+
+export type Effect =
+  | { readonly type: 'fail'; readonly error: ErrorName }
+  | { readonly type: 'delay'; readonly delayMs: number }
+  | { readonly type: 'drop' }
+
+export interface ConnectionIdentity {
+  readonly broker: number
+  /** Null before the first request. */
+  readonly clientId: string | null
+}
+
+interface ActiveFault {
+  readonly apiKey: number
+  readonly filter: ConnectionFilter
+  hit(): Effect
+  clear(): void
+}
+
+export class Faults {
+  readonly #active = new Set<ActiveFault>()
+
+  /** Throws TypeError or RangeError. */
+  add(api: ApiName, effect: Effect, { count = 1, ...filter }: FaultOptions): Fault {
+    if (!Object.hasOwn(API_KEYS, api)) {
+      const meant = nearest(String(api), Object.keys(API_KEYS))
+      throw new TypeError(`Cannot inject a fault into the API "${api}"${meant ? `: did you mean "${meant}"?` : ''}`)
+    }
+    if (!(count >= 1 && Math.floor(count) === count)) {
+      throw new RangeError(`count must be a positive integer or Infinity, not ${count}`)
+    }
+    const done = deferred<void>()
+    const clear = (): void => {
+      this.#active.delete(active)
+      done.resolve()
+    }
+    const fault = { hits: 0, done: done.promise, clear }
+    const hit = (): Effect => {
+      if (++fault.hits === count) clear()
+      return effect
+    }
+    const active = { apiKey: API_KEYS[api], filter, hit, clear }
+    this.#active.add(active)
+    return fault
+  }
+
+  /** The effect for a request that has arrived, which counts as a hit. */
+  take(apiKey: number, connection: ConnectionIdentity): Effect | null {
+    const fault = this.#active.values().find((one) => one.apiKey === apiKey && matches(one.filter, connection))
+    return fault?.hit() ?? null
+  }
+
+  clear(): void {
+    for (const fault of this.#active) fault.clear()
+  }
+}
+
+export function matches({ broker, clientId }: ConnectionFilter, connection: ConnectionIdentity): boolean {
+  return (
+    (broker ?? connection.broker) === connection.broker && (clientId ?? connection.clientId) === connection.clientId
+  )
+}

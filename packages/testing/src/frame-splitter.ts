@@ -1,0 +1,39 @@
+/** Splits a byte stream of Kafka's protocol into frames. It copies the bytes, so the caller may reuse its buffers. */
+
+export const SIZE_BYTES = 4
+
+export class FrameSplitter {
+  readonly #frameBytesMax: number
+  #chunks: Buffer[] = []
+  #bytes = 0
+  /** The length of the next frame with its size field, or of that field while it is incomplete. */
+  #neededBytes = SIZE_BYTES
+
+  constructor(frameBytesMax: number) {
+    this.#frameBytesMax = frameBytesMax
+  }
+
+  /** Returns the frames that are complete now, each with its size field. Throws RangeError for an invalid size. */
+  push(chunk: Uint8Array): Buffer[] {
+    this.#chunks.push(Buffer.from(chunk))
+    this.#bytes += chunk.length
+    if (this.#bytes < this.#neededBytes) return []
+    const frames: Buffer[] = []
+    let rest = Buffer.concat(this.#chunks)
+    for (;;) {
+      this.#neededBytes = SIZE_BYTES + (rest.length < SIZE_BYTES ? 0 : this.#sizeOf(rest))
+      if (rest.length < this.#neededBytes) break
+      frames.push(rest.subarray(0, this.#neededBytes))
+      rest = rest.subarray(this.#neededBytes)
+    }
+    this.#chunks = [rest]
+    this.#bytes = rest.length
+    return frames
+  }
+
+  #sizeOf(frame: Buffer): number {
+    const size = frame.readInt32BE(0)
+    if (size < 0 || size > this.#frameBytesMax) throw new RangeError(`A frame cannot have ${size} bytes`)
+    return size
+  }
+}

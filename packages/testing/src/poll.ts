@@ -1,0 +1,22 @@
+/** Waits in real time until the cluster is in some state. */
+import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
+
+const INTERVAL_MS = 10
+const TIMEOUT_MS = 30_000
+
+/** Resolves when `obstacles` returns none. After the timeout it rejects with the last ones. */
+export async function poll(
+  obstacles: () => Promise<readonly string[]>,
+  { goal, timeoutMs = TIMEOUT_MS }: { readonly goal: string; readonly timeoutMs?: number },
+): Promise<void> {
+  const deadlineMs = systemClock.monotonicMs() + timeoutMs
+  for (;;) {
+    const found = await obstacles()
+    if (found.length === 0) return
+    if (!(systemClock.monotonicMs() < deadlineMs)) {
+      throw new Error(`Timed out after ${timeoutMs} ms waiting for ${goal}: ${found.join('; ')}`)
+    }
+    await systemTimers.sleep(INTERVAL_MS)
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * One broker of a test cluster, with what outlasts a restart: its disk in memory and its TCP port. Clients reach it through
+ * client-connection.ts. The other brokers and the cluster's own client use a second listener on a network in memory, which has no faults.
+ */
+import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import type { Connection, Listening, ListenOptions, Network } from '@ottla/base/network/network.ts'
+import { NodeNetwork } from '@ottla/base/network/node-network.ts'
+import { Broker } from '@ottla/broker/broker.ts'
+import type { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { StoreView } from '@ottla/broker/metadata/store/store-view.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { ClientConnection } from './client-connection.ts'
+import { type ConnectionFilter, type Faults, matches } from './faults.ts'
+import { SIZE_BYTES } from './frame-splitter.ts'
+import type { TestClock } from './test-clock.ts'
+
+const HOST = '127.0.0.1'
+
+/** What the brokers of a cluster share. */
+export interface ClusterParts {
+  readonly settings: Readonly<Record<string, string>>
+  readonly store: MemoryStore
+  readonly clock: TestClock
+  readonly faults: Faults
+  readonly internalNetwork: Network
+}
+
+export class TestBroker implements AsyncDisposable {
+  readonly id: number
+  readonly #parts: ClusterParts
+  readonly #disk: MemoryDisk
+  readonly #connections = new Set<ClientConnection>()
+  /** Stays open while the broker is stopped, so that no other process takes the port. */
+  #listening!: Listening
+  /** Set while the broker listens for clients. */
+  #accept: ListenOptions['accept'] | null = null
+  #running: Promise<Broker> | null = null
+  #stopped: Promise<unknown> = Promise.resolve()
+
+  /** Opens the port. `start` starts the broker. */
+  static async open(id: number, parts: ClusterParts): Promise<TestBroker> {
+    const broker = new TestBroker(id, parts)
+    const accept = (socket: Connection): void => broker.#accepted(socket)
+    broker.#listening = await new NodeNetwork().listen({ host: HOST, port: 0, accept })
+    return broker
+  }
+
+  private constructor(id: number, parts: ClusterParts) {
+    this.id = id
+    this.#parts = parts
+    this.#disk = new MemoryDisk({ clock: parts.clock })
+  }
+
+  get address(): string {
+    return `${HOST}:${this.#listening.port}`
+  }
+
+  /** On the network in memory. The system gives no listener a port as low as an id. */
+  get internalAddress(): string {
+    return `${HOST}:${this.id}`
+  }
+
+  get isRunning(): boolean {
+    return this.#running !== null
+  }
+
+  /** Idempotent, as `stop` is. */
+  async start(): Promise<void> {
+    this.#running ??= this.#stopped.then(() => this.#startBroker())
+    await this.#running
+  }
+
+  async stop(): Promise<void> {
+    const running = this.#running?.catch(() => null)
+    this.#running = null
+    if (running !== undefined) this.#stopped = running.then((broker) => broker?.[Symbol.asyncDispose]())
+    await this.#stopped
+  }
+
+  cutConnections(filter: ConnectionFilter): void {
+    for (const connection of this.#connections) if (matches(filter, connection)) connection.destroy()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.cutConnections({})
+    try {
+      await this.stop()
+    } finally {
+      // Last, as the port keeps the process alive while the broker waits for its timers.
+      await this.#listening.stop()
+    }
+  }
+
+  #startBroker(): Promise<Broker> {
+    const { settings, store, clock, internalNetwork } = this.#parts
+    const network: Network = {
+      listen: (options) => (options.port === this.id ? internalNetwork.listen(options) : this.#listen(options)),
+      connect: (options) => internalNetwork.connect(options),
+    }
+    return Broker.start({
+      storage: 'memory',
+      settings: {
+        ...settings,
+        'node.id': String(this.id),
+        listeners: `PLAINTEXT://${this.address},INTERNAL://${this.internalAddress}`,
+        'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT',
+        'inter.broker.listener.name': 'INTERNAL',
+      },
+      ports: { clock, timers: clock, disk: this.#disk, network, openStore: async () => new StoreView(store) },
+    })
+  }
+
+  async #listen({ port, accept }: ListenOptions): Promise<Listening> {
+    this.#accept = accept
+    const stop = async (): Promise<void> => {
+      this.#accept = null
+    }
+    return { port, stop }
+  }
+
+  #accepted(socket: Connection): void {
+    const connection = new ClientConnection(socket, {
+      broker: this.id,
+      faults: this.#parts.faults,
+      errorResponse: (request, error) => this.#errorResponse(request, error),
+      onClose: () => this.#connections.delete(connection),
+    })
+    this.#connections.add(connection)
+    if (this.#accept === null) connection.destroy()
+    else this.#accept(connection)
+  }
+
+  /** Rejects if the broker is stopping. */
+  async #errorResponse(request: Buffer, error: ErrorName): Promise<readonly Buffer[]> {
+    const broker = await this.#running
+    if (broker === null) throw new Error(`Broker ${this.id} is stopping`)
+    const frame = { buffer: request, start: SIZE_BYTES, end: request.length }
+    const response = await broker.requests.refuse(frame, new ProtocolError(error)).reply
+    return response!.parts
+  }
+}

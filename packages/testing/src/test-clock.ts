@@ -1,0 +1,110 @@
+/** The clock and timers of the brokers of a test: real time, plus what the test has skipped. */
+import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { nextTurn } from '@ottla/base/time/repeat.ts'
+import { sleepWith, type Timer, type Timers } from '@ottla/base/time/timers.ts'
+
+/**
+ * A timer with exactly this delay (24 days) is due at each `advance`, which awaits its callback. The brokers get it as the interval of
+ * retention. With a short interval they would delete records with old timestamps in the middle of any test.
+ */
+export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
+
+/** Expired timers start work that takes a few turns of the event loop, such as a coordinator's write. */
+const SETTLING_TURNS = 20
+
+/** Longer than GRACE_MS, and shorter than STALL_MS, of the coordinators' deadlines.ts. */
+const STEPPED_MS = 2_500
+const STEP_MS = 500
+/** In real time: more than two heartbeat intervals of a test cluster. */
+const HEARTBEATS_MS = 250
+
+interface PendingTimer {
+  readonly dueMs: number
+  readonly isAtEachAdvance: boolean
+  readonly callback: () => unknown
+  real: Timer
+}
+
+export class TestClock implements Clock, Timers {
+  #wallSkippedMs = 0
+  #monotonicSkippedMs = 0
+  readonly #pending = new Set<PendingTimer>()
+
+  wallMs(): number {
+    return systemClock.wallMs() + this.#wallSkippedMs
+  }
+
+  monotonicMs(): number {
+    return systemClock.monotonicMs() + this.#monotonicSkippedMs
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const timer: PendingTimer = {
+      dueMs: this.monotonicMs() + delayMs,
+      isAtEachAdvance: delayMs === AT_EACH_ADVANCE_MS,
+      callback,
+      real: systemTimers.after(delayMs, () => this.#fire(timer)),
+    }
+    this.#pending.add(timer)
+    return { cancel: () => this.#cancel(timer) }
+  }
+
+  endOfTurn(callback: () => void): void {
+    systemTimers.endOfTurn(callback)
+  }
+
+  soon(callback: () => void): void {
+    systemTimers.soon(callback)
+  }
+
+  sleep(delayMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    return sleepWith((wake) => this.after(delayMs, wake), signal)
+  }
+
+  /**
+   * Coordinators take a jump for a pause of their process, and then expire nothing during a grace period. Members that are alive send
+   * heartbeats in it. The grace period is skipped in steps, which coordinators do not take for pauses.
+   */
+  async advance(ms: number): Promise<void> {
+    if (ms > STEPPED_MS) {
+      await this.#jump(ms - STEPPED_MS)
+      await systemTimers.sleep(HEARTBEATS_MS)
+    }
+    for (let leftMs = Math.min(ms, STEPPED_MS); leftMs > 0; leftMs -= STEP_MS)
+      await this.#jump(Math.min(leftMs, STEP_MS))
+    await Promise.all(
+      [...this.#pending].filter(({ isAtEachAdvance }) => isAtEachAdvance).map((timer) => this.#fire(timer)),
+    )
+  }
+
+  /** The wall clock shows the real time again. The monotonic clock never goes back. */
+  resetWall(): void {
+    this.#wallSkippedMs = 0
+  }
+
+  /** Each timer that is due then fires once, in the order of the due times. */
+  async #jump(ms: number): Promise<void> {
+    this.#wallSkippedMs += ms
+    this.#monotonicSkippedMs += ms
+    for (const timer of [...this.#pending].toSorted((a, b) => a.dueMs - b.dueMs)) {
+      if (timer.isAtEachAdvance || !this.#pending.has(timer)) continue
+      timer.real.cancel()
+      const leftMs = timer.dueMs - this.monotonicMs()
+      if (leftMs > 0) timer.real = systemTimers.after(leftMs, () => this.#fire(timer))
+      else this.#fire(timer)
+    }
+    for (let turn = 0; turn < SETTLING_TURNS; turn++) await nextTurn(systemTimers)
+  }
+
+  #fire(timer: PendingTimer): unknown {
+    if (!this.#pending.has(timer)) return
+    this.#cancel(timer)
+    return timer.callback()
+  }
+
+  #cancel(timer: PendingTimer): void {
+    timer.real.cancel()
+    this.#pending.delete(timer)
+  }
+}

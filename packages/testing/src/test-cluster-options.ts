@@ -1,0 +1,64 @@
+/** The options of a test cluster, and the broker settings that make tests fast. */
+import { nearest } from '@ottla/base/nearest.ts'
+import { ConfigError } from '@ottla/broker/config.ts'
+import type { NewTopic } from '@ottla/client/admin/topics.ts'
+import { AT_EACH_ADVANCE_MS } from './test-clock.ts'
+
+/** What `TestCluster.start` takes. */
+export interface TestClusterOptions {
+  /** The number of brokers, 1 to 9. Their ids are 1, 2 and so on. Topics have up to three replicas. Default: 1. */
+  readonly brokers?: number
+  /** Topics that exist after `start` and after each `reset`. Others are created on first use, with one partition. */
+  readonly topics?: readonly NewTopic[]
+  /** Broker settings by Kafka's names. Listeners, ids and directories cannot be set. */
+  readonly settings?: { readonly [name: string]: string }
+}
+
+const BROKERS_MAX = 9
+const REPLICAS_MAX = 3
+const OWN_SETTINGS =
+  /^((advertised\.)?listeners|listener\..*|.*inter\.broker.*|(node|broker)\.id|log\.dirs?|metadata\.store)$/
+
+/** Throws TypeError or ConfigError. */
+export function settingsFor(options: TestClusterOptions): Readonly<Record<string, string>> {
+  checkNames('TestCluster.start', options, ['brokers', 'topics', 'settings'])
+  const { brokers = 1, settings = {} } = options
+  if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX) {
+    throw new ConfigError([`Cannot start a test cluster of ${brokers} brokers: 1 to ${BROKERS_MAX} are possible`])
+  }
+  const own = Object.keys(settings).filter((name) => OWN_SETTINGS.test(name))
+  if (own.length > 0)
+    throw new ConfigError(own.map((name) => `Cannot set "${name}" in a test cluster: use Broker.start`))
+  return {
+    'default.replication.factor': String(Math.min(brokers, REPLICAS_MAX)),
+    'offsets.topic.num.partitions': '3',
+    'transaction.state.log.num.partitions': '3',
+    'share.coordinator.state.topic.num.partitions': '3',
+    'group.initial.rebalance.delay.ms': '0',
+    'group.streams.initial.rebalance.delay.ms': '0',
+    ...groupSettings('consumer'),
+    ...groupSettings('share'),
+    ...groupSettings('streams'),
+    'log.initial.task.delay.ms': String(AT_EACH_ADVANCE_MS),
+    'log.retention.check.interval.ms': String(AT_EACH_ADVANCE_MS),
+    ...settings,
+  }
+}
+
+/** Members learn of a new assignment with their next heartbeat. */
+function groupSettings(type: string): Record<string, string> {
+  return {
+    [`group.${type}.min.heartbeat.interval.ms`]: '100',
+    [`group.${type}.heartbeat.interval.ms`]: '100',
+    [`group.${type}.assignment.interval.ms`]: '0',
+  }
+}
+
+/** Throws TypeError. A misspelled option would let a test pass without its fault. */
+export function checkNames(of: string, options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name))
+  if (unknown === undefined) return
+  const meant = nearest(unknown, names)
+  const advice = meant === null ? `its options are ${names.join(', ')}` : `did you mean "${meant}"?`
+  throw new TypeError(`${of} has no option "${unknown}": ${advice}`)
+}

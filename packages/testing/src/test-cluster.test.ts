@@ -1,0 +1,260 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
+import { systemClock } from '@ottla/base/time/clock.ts'
+import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import { Kafka } from '@ottla/client/kafka.ts'
+import { everyApi } from '@ottla/protocol/testing/every-api.ts'
+import kafkajs from 'kafkajs'
+import { API_KEYS } from './api-keys.ts'
+import { TestCluster } from './index.ts'
+import { poll } from './poll.ts'
+
+const HOUR_MS = 3_600_000
+const GROUP = { group: 'billing', topics: ['orders'], from: 'beginning', autoCommit: { everyMs: 10 } } as const
+const topics = [{ name: 'orders' }]
+
+function clientOf({ bootstrap }: TestCluster, clientId = 'shop'): Kafka {
+  return new Kafka({ brokers: bootstrap, clientId, backoff: { firstMs: 5, maxMs: 50 } })
+}
+
+async function values(cluster: TestCluster, topic = 'orders'): Promise<string[]> {
+  return (await cluster.records(topic)).map(({ value }) => String(value))
+}
+
+/** The values that a consumer has handled so far. It runs until its client closes. */
+function handled(consumer: {
+  forEach(handler: (record: Pick<ConsumerRecord, 'value'>) => void): Promise<void>
+}): string[] {
+  const seen: string[] = []
+  consumer.forEach(({ value }) => void seen.push(String(value))).catch(() => {})
+  return seen
+}
+
+test('each API has the key that the protocol gives it', () => {
+  for (const [name, key] of Object.entries(API_KEYS)) assert.equal(everyApi.get(key)?.name, name)
+})
+
+test('a failed request is not executed, and only the selected requests fail', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using shop = clientOf(cluster)
+  await using other = clientOf(cluster, 'other')
+  const producer = await shop.producer()
+  const fault = cluster.failRequests('Produce', { error: 'TOPIC_AUTHORIZATION_FAILED', clientId: 'shop' })
+  await (await other.producer()).send('orders', { value: 'of the other' })
+  assert.equal(fault.hits, 0)
+  await assert.rejects(producer.send('orders', { value: 'denied' }), { error: 'TOPIC_AUTHORIZATION_FAILED' })
+  await fault.done
+  const retried = cluster.failRequests('Produce', { error: 'NOT_ENOUGH_REPLICAS', count: 3 })
+  await producer.send('orders', { value: 'retried' })
+  assert.equal(retried.hits, 3)
+  // The broker loads the code of this API with its first request.
+  cluster.failRequests('DeleteTopics', { error: 'POLICY_VIOLATION' })
+  assert.equal((await (await shop.admin()).deleteTopics(['orders']))[0]!.error?.error, 'POLICY_VIOLATION')
+  assert.deepEqual(await values(cluster), ['of the other', 'retried'])
+})
+
+test('after a dropped response an idempotent producer stores a record once, and kafkajs twice', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const fault = cluster.dropResponses('Produce')
+  await (await kafka.producer()).send('orders', { value: 'once' })
+  assert.equal(fault.hits, 1)
+  const retry = { initialRetryTime: 5 }
+  const foreign = new kafkajs.Kafka({ brokers: [cluster.bootstrap], logLevel: kafkajs.logLevel.NOTHING, retry })
+  const producer = foreign.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner, retry })
+  await producer.connect()
+  cluster.dropResponses('Produce')
+  await producer.send({ topic: 'orders', acks: 0, messages: [{ value: 'without a response' }] })
+  await producer.send({ topic: 'orders', messages: [{ value: 'twice' }] })
+  await producer.disconnect()
+  assert.deepEqual(await values(cluster), ['once', 'without a response', 'twice', 'twice'])
+})
+
+test('a delayed response comes after its request was executed, and a cut connection ends the wait', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const producer = await kafka.producer()
+  cluster.delayResponses('Produce', { delayMs: 50 })
+  const startMs = systemClock.monotonicMs()
+  await producer.send('orders', { value: 'slow' })
+  assert.ok(systemClock.monotonicMs() - startMs >= 49)
+  const fault = cluster.delayResponses('Produce', { delayMs: HOUR_MS })
+  let isAcknowledged = false
+  const sent = producer.send('orders', { value: 'stuck' }).then(() => (isAcknowledged = true))
+  await fault.done
+  cluster.cutConnections({ clientId: 'another' })
+  assert.deepEqual([await values(cluster), isAcknowledged], [['slow', 'stuck'], false])
+  cluster.cutConnections()
+  await sent
+  assert.deepEqual(await values(cluster), ['slow', 'stuck'])
+})
+
+test('large records pass the proxy, and bytes of another protocol close the connection', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const sent = Array.from({ length: 12 }, (_, index) => String(index % 10).repeat(900_000))
+  const producer = await kafka.producer()
+  await Promise.all(sent.map((value) => producer.send('orders', { value })))
+  const seen = handled(await kafka.consumer(GROUP))
+  await cluster.caughtUp('billing')
+  assert.deepEqual(seen, sent)
+  const socket = connect(Number(cluster.bootstrap.split(':')[1]), '127.0.0.1').on('error', () => {})
+  socket.write('GET / HTTP/1.1\r\n\r\n')
+  await once(socket.resume(), 'close')
+})
+
+for (const protocol of ['classic', 'consumer'] as const) {
+  test(`a rebalance delivers the uncommitted record again, with the ${protocol} protocol`, async () => {
+    await using cluster = await TestCluster.start({ topics })
+    await using kafka = clientOf(cluster)
+    await (await kafka.producer()).send('orders', { value: 'a' })
+    const consumer = await kafka.consumer({ ...GROUP, protocol })
+    let calls = 0
+    consumer.forEach(async () => void (++calls === 1 && (await cluster.rebalance('billing')))).catch(() => {})
+    await cluster.caughtUp('billing')
+    assert.equal(calls, 2)
+  })
+}
+
+test('groups have caught up when a chain of them is through, whatever transaction markers follow', async () => {
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 3 }, { name: 'invoices' }] })
+  await using kafka = clientOf(cluster)
+  const producer = await kafka.producer({ transactionalId: 'billing' })
+  const invoices = handled(
+    await kafka.consumer({ ...GROUP, group: 'mail', topics: ['invoices'], isolation: 'read_committed' }),
+  )
+  const billing = await kafka.consumer(GROUP)
+  const gate = deferred<void>()
+  const bill = async ({ value }: ConsumerRecord): Promise<void> => {
+    await gate.promise
+    await producer.transaction(async (transaction) => void (await transaction.send('invoices', { value })))
+  }
+  billing.forEach(bill).catch(() => {})
+  await (await kafka.producer()).sendBatch(
+    'orders',
+    [0, 2].map((partition) => ({ partition, value: 'x' })),
+  )
+  await assert.rejects(cluster.caughtUp(['billing', 'typo'], { timeoutMs: 200 }), /Timed out.*"typo" does not exist/)
+  gate.resolve()
+  await cluster.caughtUp(['mail', 'billing'])
+  assert.deepEqual(invoices, ['x', 'x'])
+})
+
+test('a cluster serves while a broker is stopped, and the broker comes back with its records', async () => {
+  await using cluster = await TestCluster.start({ brokers: 3, topics: [{ name: 'orders', partitions: 3 }] })
+  await using kafka = clientOf(cluster)
+  const [producer, admin] = [await kafka.producer(), await kafka.admin()]
+  for (const id of [1, 2, 3]) {
+    await cluster.stopBroker(id)
+    await producer.send('orders', { partition: id - 1, value: `without ${id}` })
+    await cluster.startBroker(id)
+  }
+  // The fetches of followers get no faults.
+  const fault = cluster.failRequests('Fetch', { error: 'UNKNOWN_SERVER_ERROR', count: Number.POSITIVE_INFINITY })
+  await cluster.advanceClock(24 * HOUR_MS)
+  await producer.send('orders', { partition: 2, value: 'a day later' })
+  assert.equal(fault.hits, 0)
+  for (const id of [1, 2, 3]) await cluster.stopBroker(id)
+  await assert.rejects(cluster.records('orders'), /No broker of the test cluster is running/)
+  for (const id of [1, 2, 3]) await cluster.startBroker(id)
+  assert.deepEqual(await values(cluster), ['without 1', 'without 2', 'without 3', 'a day later'])
+  await cluster.stopBroker(2)
+  await cluster.reset()
+  assert.equal((await admin.describeTopics(['orders']))[0]!.partitions[0]!.isr.length, 3)
+})
+
+test('advancing the clock applies retention, and nothing else does', async () => {
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', configs: { 'retention.ms': '60000' } }] })
+  await using kafka = clientOf(cluster)
+  await (await kafka.producer()).send('orders', { value: 'a' })
+  await cluster.advanceClock(20_000)
+  assert.deepEqual(await values(cluster), ['a'])
+  await cluster.advanceClock(41_000)
+  assert.deepEqual(await values(cluster), [])
+})
+
+test('advancing the clock expires the session of a member without heartbeats', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  await using operator = clientOf(cluster, 'operator')
+  const admin = await operator.admin()
+  handled(await kafka.consumer(GROUP))
+  await cluster.caughtUp('billing')
+  const fault = cluster.failRequests('ConsumerGroupHeartbeat', { error: 'COORDINATOR_LOAD_IN_PROGRESS', count: 1e9 })
+  const members = async (): Promise<number> => (await admin.describeGroups(['billing']))[0]!.members.length
+  await cluster.advanceClock(20_000)
+  assert.equal(await members(), 1)
+  await cluster.advanceClock(26_000)
+  assert.equal(await members(), 0)
+  fault.clear()
+})
+
+test('advancing the clock delivers a delayed record to a share group', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const seen = handled(await kafka.shareConsumer({ group: 'mails', topics: ['orders'] }))
+  const producer = await kafka.producer()
+  // A share group starts at the end of a partition when it first fetches.
+  const probe = async (): Promise<string[]> => {
+    await producer.send('orders', { value: 'now' })
+    return seen.length > 0 ? [] : ['none has arrived']
+  }
+  await poll(probe, { goal: 'a record' })
+  await cluster.caughtUp('mails')
+  await cluster.rebalance('mails')
+  const headers = [{ key: 'ottla-deliver-at', value: String(systemClock.wallMs() + HOUR_MS) }]
+  await producer.send('orders', { value: 'later', headers })
+  await assert.rejects(cluster.caughtUp('mails', { timeoutMs: 200 }), /Timed out/)
+  assert.ok(!seen.includes('later'))
+  await cluster.advanceClock(HOUR_MS)
+  await cluster.caughtUp('mails')
+  assert.equal(seen.at(-1), 'later')
+})
+
+test('a reset leaves nothing of a test, and clients that stay connected work in the next one', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const [producer, admin] = [await kafka.producer(), await kafka.admin()]
+  const seen = handled(await kafka.consumer(GROUP))
+  await producer.sendBatch('orders', [{ value: 'a' }, { value: 'b' }])
+  await admin.resetGroupOffsets('idle', { topics: ['orders'], to: 'end' })
+  const [sent, gate] = [deferred<void>(), deferred<void>()]
+  const open = (await kafka.producer({ transactionalId: 'open' })).transaction(async (transaction) => {
+    await transaction.send('others', { value: 'open' })
+    sent.resolve()
+    await gate.promise
+  })
+  await sent.promise
+  await cluster.caughtUp('billing')
+  cluster.failRequests('Produce', { error: 'INVALID_RECORD' })
+  await cluster.advanceClock(1_000)
+  await cluster.reset()
+  gate.resolve()
+  await assert.rejects(open, { name: 'ProducerFencedError' })
+  await assert.rejects(cluster.records('others'), { error: 'UNKNOWN_TOPIC_OR_PARTITION' })
+  assert.deepEqual(
+    (await admin.listGroups()).map(({ groupId }) => groupId),
+    ['billing'],
+  )
+  await producer.send('orders', { value: 'c' })
+  await cluster.caughtUp('billing')
+  assert.deepEqual([await values(cluster), seen], [['c'], ['a', 'b', 'c']])
+})
+
+test('wrong use is rejected with advice', async () => {
+  await assert.rejects(TestCluster.start({ broker: 3 } as never), /did you mean "brokers"/)
+  await assert.rejects(TestCluster.start({ settings: { listeners: 'SSL://:0' } }), /Cannot set "listeners"/)
+  await assert.rejects(TestCluster.start({ topics: [{ name: 'a b' }] }), { error: 'INVALID_TOPIC_EXCEPTION' })
+  await using cluster = await TestCluster.start()
+  assert.throws(() => cluster.dropResponses('Produse' as never), /did you mean "Produce"/)
+  assert.throws(() => cluster.dropResponses('Produce', { count: 0 }), RangeError)
+  assert.throws(() => cluster.dropResponses('Produce', { times: 2 } as never), /has no option "times"/)
+  assert.throws(() => cluster.failRequests('Produce', { error: 'OOPS' as never }), /not "OOPS"/)
+  assert.throws(() => cluster.delayResponses('Produce', {} as never), /delayMs must be/)
+  await assert.rejects(cluster.stopBroker(2), /There is no broker 2/)
+  await assert.rejects(cluster.advanceClock(-1), RangeError)
+  await assert.rejects(cluster.rebalance('typo'), /does not exist/)
+})

@@ -1,0 +1,212 @@
+/** The interface of `ottla/testing`. Owns the brokers of a test, and the client through which it reads and changes their state. */
+import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
+import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { listTopics, type NewTopic } from '@ottla/client/admin/topics.ts'
+import { type Client, openClient } from '@ottla/client/client.ts'
+import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import type { Isolation } from '@ottla/client/offsets.ts'
+import { type ErrorName, isErrorName } from '@ottla/protocol/errors.ts'
+import type { ApiName } from './api-keys.ts'
+import { createAll, deleteAll, readAll } from './contents.ts'
+import { type ConnectionFilter, type Effect, type Fault, type FaultOptions, Faults } from './faults.ts'
+import { caughtUp, removeAllMembers } from './groups.ts'
+import { poll } from './poll.ts'
+import { type ClusterParts, TestBroker } from './test-broker.ts'
+import { TestClock } from './test-clock.ts'
+import { checkNames, settingsFor, type TestClusterOptions } from './test-cluster-options.ts'
+
+const BACKOFF = { firstMs: 5, maxMs: 100 }
+
+/**
+ * Brokers in the process of a test, without a disk, on free ports of 127.0.0.1. Any Kafka client can connect. The test injects faults,
+ * restarts brokers and advances their clock. Groups rebalance without Kafka's delays.
+ */
+export class TestCluster implements AsyncDisposable {
+  readonly #parts: ClusterParts
+  readonly #topics: readonly NewTopic[]
+  readonly #brokers: TestBroker[] = []
+  readonly #stack = new AsyncDisposableStack()
+
+  /** Resolves when all brokers serve and the topics exist. Rejects with ConfigError, TypeError or ProtocolError. */
+  static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
+    const cluster = new TestCluster(options)
+    try {
+      for (let id = 1; id <= (options.brokers ?? 1); id++) {
+        const broker = cluster.#stack.use(await TestBroker.open(id, cluster.#parts))
+        cluster.#brokers.push(broker)
+        await broker.start()
+      }
+      await cluster.#withClient((client) => createAll(client, cluster.#topics))
+      return cluster
+    } catch (error) {
+      await cluster.close()
+      throw error
+    }
+  }
+
+  private constructor(options: TestClusterOptions) {
+    this.#topics = options.topics ?? []
+    this.#parts = {
+      settings: settingsFor(options),
+      store: this.#stack.use(new MemoryStore()),
+      clock: new TestClock(),
+      faults: new Faults(),
+      internalNetwork: new MemoryNetwork({ timers: systemTimers }).join('cluster'),
+    }
+  }
+
+  /** HOST:PORT of every broker, separated by commas. A broker keeps its port when it is restarted. */
+  get bootstrap(): string {
+    return this.#brokers.map(({ address }) => address).join(',')
+  }
+
+  /**
+   * All records that a topic has now, by partition and offset. Records of open and aborted transactions are left out, unless `isolation` is
+   * `read_uncommitted`. Rejects with ProtocolError if the topic does not exist.
+   */
+  async records(topic: string, options: { readonly isolation?: Isolation } = {}): Promise<ConsumerRecord[]> {
+    checkNames('records', options, ['isolation'])
+    return await this.#withClient((client) => readAll(client, topic, options.isolation ?? 'read_committed'))
+  }
+
+  /**
+   * Resolves when the groups have committed all records of the topics that they consume, including those that they produce for each other.
+   * It sees commits only, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000) it rejects with an error that
+   * names the lagging partitions.
+   */
+  async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
+    checkNames('caughtUp', options, ['timeoutMs'])
+    await this.#withClient((client) => caughtUp(client, [groups].flat(), options))
+  }
+
+  /**
+   * Responds to the next request of an API with an error, for each of its partitions or other items. The broker does not execute it.
+   * Produce requests with `acks=0` have no response, and get no faults.
+   */
+  failRequests(api: ApiName, options: FaultOptions & { readonly error: ErrorName }): Fault {
+    const { error, ...selection } = options
+    if (!isErrorName(error) || error === 'NONE') {
+      throw new TypeError(`error must be one of Kafka's errors, such as "NOT_ENOUGH_REPLICAS", not "${error}"`)
+    }
+    return this.#inject(api, { type: 'fail', error }, selection)
+  }
+
+  /** The broker executes the next request of an API at once, and its response arrives `delayMs` of real time later. */
+  delayResponses(api: ApiName, options: FaultOptions & { readonly delayMs: number }): Fault {
+    const { delayMs, ...selection } = options
+    checkDuration('delayMs', delayMs)
+    return this.#inject(api, { type: 'delay', delayMs }, selection)
+  }
+
+  /** The broker executes the next request of an API, and the connection closes in place of the response. */
+  dropResponses(api: ApiName, options: FaultOptions = {}): Fault {
+    return this.#inject(api, { type: 'drop' }, options)
+  }
+
+  /** Closes the open connections of clients. Requests in flight get no response. Clients can connect again at once. */
+  cutConnections(filter: ConnectionFilter = {}): void {
+    this.#checkFilter('cutConnections', filter)
+    for (const broker of this.#brokers) broker.cutConnections(filter)
+  }
+
+  /**
+   * Removes all members from a group, as if their sessions had expired, and resolves when their commits would be rejected. They join
+   * again after their next heartbeat, and a consumer group then gets all records again that were not committed. Rejects if the group has
+   * no members, or is a streams group.
+   */
+  async rebalance(group: string): Promise<void> {
+    await this.#withClient((client) => removeAllMembers(client, group))
+  }
+
+  /** Shuts a broker down cleanly: other replicas take over its partitions first. It keeps its records. Idempotent. */
+  async stopBroker(id: number): Promise<void> {
+    await this.#broker(id).stop()
+  }
+
+  /** Starts a stopped broker. Resolves when it is in the ISR of each of its partitions that has a leader. Idempotent. */
+  async startBroker(id: number): Promise<void> {
+    await this.#broker(id).start()
+    await this.#withClient((client) => poll(() => outOfSync(client, id), { goal: `broker ${id} to join the ISR` }))
+  }
+
+  /**
+   * Moves the clock of the brokers forward: sessions, transactions and record locks expire, delayed records become due, and retention is
+   * applied. The clocks of clients do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter
+   * of a second. Members of classic groups send too few, and join again.
+   */
+  async advanceClock(ms: number): Promise<void> {
+    checkDuration('ms', ms)
+    await this.#parts.clock.advance(Math.ceil(ms))
+  }
+
+  /**
+   * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
+   * and groups, and creates the topics of `start` again. Clients may stay connected: a group with members remains, without its offsets.
+   * ACLs, quotas and dynamic broker settings remain, too.
+   */
+  async reset(): Promise<void> {
+    this.#parts.faults.clear()
+    this.#parts.clock.resetWall()
+    await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
+    await this.#withClient(async (client) => {
+      await deleteAll(client)
+      await createAll(client, this.#topics)
+    })
+  }
+
+  /** Stops the brokers. Close clients first, or they wait for their timeouts. Idempotent. */
+  async close(): Promise<void> {
+    this.#parts.faults.clear()
+    await this.#stack.disposeAsync()
+  }
+
+  /** As `close`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  #inject(api: ApiName, effect: Effect, options: FaultOptions): Fault {
+    this.#checkFilter('A fault', options, ['count'])
+    return this.#parts.faults.add(api, effect, options)
+  }
+
+  #checkFilter(of: string, filter: ConnectionFilter, otherNames: readonly string[] = []): void {
+    checkNames(of, filter, ['broker', 'clientId', ...otherNames])
+    if (filter.broker !== undefined) this.#broker(filter.broker)
+  }
+
+  #broker(id: number): TestBroker {
+    if (this.#stack.disposed) throw new Error('The test cluster is closed')
+    const broker = this.#brokers.find((one) => one.id === id)
+    if (broker === undefined) throw new RangeError(`There is no broker ${id}: the ids are 1 to ${this.#brokers.length}`)
+    return broker
+  }
+
+  /** Each call has a new client, which has no stale metadata. Its connections are in memory, and cost little. */
+  async #withClient<Result>(use: (client: Client) => Promise<Result>): Promise<Result> {
+    const running = this.#brokers.filter(({ isRunning }) => isRunning)
+    if (running.length === 0) throw new Error('No broker of the test cluster is running')
+    await using client = await openClient({
+      bootstrap: running.map(({ internalAddress }) => internalAddress).join(','),
+      clientId: 'ottla-testing',
+      backoff: BACKOFF,
+      ports: { network: this.#parts.internalNetwork },
+    })
+    return await use(client)
+  }
+}
+
+async function outOfSync(client: Client, id: number): Promise<string[]> {
+  return (await listTopics(client)).flatMap(({ name, partitions }) => {
+    const lagging = partitions.filter(
+      ({ leader, replicas, isr }) => leader >= 0 && replicas.includes(id) && !isr.includes(id),
+    )
+    return lagging.map(({ partition }) => `"${name}-${partition}" lacks it`)
+  })
+}
+
+function checkDuration(name: string, ms: number): void {
+  if (!Number.isFinite(ms) || ms < 0)
+    throw new RangeError(`${name} must be a number of milliseconds from 0 on, not ${ms}`)
+}
