@@ -6,7 +6,7 @@
 
 import { isIP, type Socket } from 'node:net'
 import { deferred } from '../deferred.ts'
-import { realTime } from '../time/real-time.ts'
+import { realTime } from '../time/clock.ts'
 import { type ConnectOptions, NetworkError, networkError } from './network.ts'
 
 /** The time between the attempts for two addresses, in ms. */

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { assert } from '../assert.ts'
-import { realTime } from '../time/real-time.ts'
+import { realTime } from '../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from './network.ts'
 import { takenBytesOf } from './onread-socket.ts'
 import type { ReadBuffers } from './read-buffers.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
+import { realTime } from './clock.ts'
 import { systemTimers } from './node-timers.ts'
-import { realTime } from './real-time.ts'
 
 function turns(): Promise<void> {
   const { promise, resolve } = deferred<void>()

@@ -2,7 +2,7 @@
  * Timers on Node's event loop. Owns the list of callbacks that wait for the end of the turn. One `setImmediate` runs all of them,
  * after the sockets that were ready have been read.
  */
-import { realTime } from './real-time.ts'
+import { realTime } from './clock.ts'
 import { sleepWith, type Timer, type Timers } from './timers.ts'
 
 /** Node fires a timer with a longer delay at once. So a longer wait uses several timers. */

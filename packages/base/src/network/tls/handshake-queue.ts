@@ -7,9 +7,9 @@
  */
 
 import type { Socket } from 'node:net'
+import { realTime } from '../../time/clock.ts'
 import { systemTimers } from '../../time/node-timers.ts'
 import { PerTurnQueue } from '../../time/per-turn-queue.ts'
-import { realTime } from '../../time/real-time.ts'
 import { readHello } from './client-hello.ts'
 
 export const HANDSHAKES_PER_TURN_MAX = 4

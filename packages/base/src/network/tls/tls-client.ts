@@ -3,7 +3,7 @@
 import { isIP, type Socket } from 'node:net'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 import { deferred } from '../../deferred.ts'
-import { realTime } from '../../time/real-time.ts'
+import { realTime } from '../../time/clock.ts'
 import { HandshakeError, NetworkError } from '../network.ts'
 import { handshakeProblem } from './handshake-problem.ts'
 import { contextOptions } from './secure-context.ts'

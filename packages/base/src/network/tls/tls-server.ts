@@ -8,7 +8,7 @@
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls'
 import { assert } from '../../assert.ts'
-import { realTime } from '../../time/real-time.ts'
+import { realTime } from '../../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from '../network.ts'
 import { ConnectionOnSocket, plainAddress } from '../node-connection.ts'
 import { carrierOf } from '../onread-socket.ts'
