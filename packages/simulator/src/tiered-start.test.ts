@@ -206,6 +206,8 @@ test('a replica that crashes right after tiering was enabled still knows where t
 })
 
 const UNTIERED = { 'remote.storage.enable': 'false', 'local.retention.bytes': '-2' }
+const TIERED_LATER = { 'remote.storage.enable': 'true', 'local.retention.bytes': '1' }
+const LONG_SESSIONS = { 'broker.session.timeout.ms': '60000' }
 const NO_PERIODIC_CHECKPOINT = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
 
 function alter({ cluster, client }: Awaited<ReturnType<typeof tieredWorld>>, values: Record<string, string>) {
@@ -259,4 +261,46 @@ test('a replica that was down while tiering was enabled finds no gap where its o
   assert.deepEqual(await w.objects(), numbers(9).slice(start).map(Number))
   assert.deepEqual(await w.read(), numbers(10).slice(start))
   await cluster.startBroker(1)
+})
+
+test('a replica that crashes right after it began to copy an untiered log knows its start when the topic is tiered', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  const { cluster } = w
+  await w.put(2)
+  await cluster.stopBroker(2)
+  await w.put(8)
+  cluster.network.cut('broker-2', 'broker-1')
+  await cluster.startBroker(2)
+  await alter(w, { 'retention.bytes': '2000' })
+  await cluster.time.run(3000)
+  await alter(w, { 'retention.bytes': '-1' })
+  const start = w.held(1).logStartOffset
+  assert.ok(start > 2)
+  cluster.network.heal('broker-2', 'broker-1')
+  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  cluster.crashBroker(2, { power: true })
+  await alter(w, { 'remote.storage.enable': 'true', 'remote.copy.lag.ms': '-1' })
+  cluster.network.cut('broker-2', 'broker-1')
+  await cluster.startBroker(2)
+  await cluster.time.untilTrue(() => w.held(2) !== undefined)
+  assert.equal(w.held(2).knownStartOffset, start)
+})
+
+test('a follower whose metadata lack the tiering does not take the local start of its leader for that of the partition', async () => {
+  await using w = await tieredWorld({ replicas: [1], configs: UNTIERED, settings: LONG_SESSIONS })
+  const { cluster } = w
+  await w.put(10)
+  cluster.network.cut('broker-2', 'broker-1')
+  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [1, 2] }]))
+  await cluster.time.untilTrue(() => w.held(2) !== undefined)
+  cluster.cutFromStore(2)
+  await alter(w, TIERED_LATER)
+  await cluster.time.untilTrue(() => w.held(1).log.logStartOffset === 9)
+  cluster.network.heal('broker-2', 'broker-1')
+  await cluster.time.run(15_000)
+  cluster.healToStore(2)
+  await cluster.time.untilTrue(() => w.held(2).isTiered && w.state().isr.length === 2)
+  await cluster.stopBroker(1)
+  await cluster.time.run(5000)
+  assert.deepEqual(await w.read(), numbers(10))
 })

@@ -34,6 +34,7 @@ export class LogChanges {
   #isPartlyTruncated = false
   /** Removing or replacing segments has failed, so some of their files may be gone. */
   #arePartlyRemoved = false
+  #restartOffset: number | null = null
 
   constructor(parts: ChangedParts) {
     this.#parts = parts
@@ -184,13 +185,24 @@ export class LogChanges {
     )
   }
 
+  /** During `truncateFullyAndStartAt`: where the log will start. */
+  get restartOffset(): number | null {
+    return this.#restartOffset
+  }
+
   /**
    * Removes all batches, durably; the log continues at `offset`. Rejects as `truncateTo`. After a crash the log may lack the history
    * that is given here.
    */
   async truncateFullyAndStartAt(offset: number, history: LogHistory | null = null): Promise<void> {
     assert(Number.isSafeInteger(offset) && offset >= 0, 'A log starts at a whole offset, not negative')
-    await this.#truncate(0, () => restartLog(this.#parts, offset, history))
+    this.#parts.state.assertUsable()
+    this.#restartOffset = offset
+    try {
+      await this.#truncate(0, () => restartLog(this.#parts, offset, history))
+    } finally {
+      this.#restartOffset = null
+    }
   }
 
   /** Has the checkpoints lowered to `lowest`, and then runs `cut`. */

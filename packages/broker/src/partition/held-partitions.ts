@@ -76,9 +76,13 @@ export function durableEndOf({ partition: { topicName, index }, directory }: Hel
 export function lowerCheckpoints({ partition, directory }: Held, offset: number): Promise<void> {
   partition.removedDeletions.logEndsAt(offset)
   const { remoteStarts } = directory.checkpoints
-  // Without tiering, the partition starts wherever the truncated log does.
-  if (!partition.isTiered && offset <= (remoteStarts.get(partition.topicName, partition.index) ?? -1)) {
-    remoteStarts.remove(partition.topicName, partition.index)
+  const { topicName: topic, index, log } = partition
+  // Without tiering, the partition starts wherever the truncated log does. Tiering may be enabled before the next checkpoint, and the offsets
+  // below a start that was not saved would count as a gap.
+  if (!partition.isTiered) {
+    const start = log.changes.restartOffset ?? -1
+    if (partition.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)
+    else if (offset <= (remoteStarts.get(topic, index) ?? -1)) remoteStarts.remove(topic, index)
   }
-  return directory.checkpoints.lower({ topic: partition.topicName, partition: partition.index }, offset)
+  return directory.checkpoints.lower({ topic, partition: index }, offset)
 }

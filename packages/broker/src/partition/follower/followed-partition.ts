@@ -10,6 +10,8 @@ export interface FollowedPartition extends ThrottledPartition {
   readonly leaderEpoch: number
   /** The high watermark that this replica knows. */
   readonly highWatermark: number
+  /** `remote.storage.enable`, in the metadata of this broker. */
+  readonly isTiered: boolean
   /** Fails where this broker leads the partition. */
   readonly followerRole: FollowingLog
 }

@@ -32,6 +32,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   readonly followerRole = this
   readonly topicId = TOPIC_ID
   readonly topicName = 't'
+  isTiered = true
   readonly index: number
   readonly image = { isr: [LEADER], leader: LEADER }
   rules: { throttle: ThrottleRules } = { throttle: { leader: null, follower: null } }

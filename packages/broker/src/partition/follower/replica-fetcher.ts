@@ -73,7 +73,8 @@ const UNASKED_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
 /** Smaller responses get new memory: fetches without records, and other requests. */
 const KEPT_BYTES_MIN = 4096
-/** The start of the leader's log. Without tiered storage, the partition begins there, too. */
+/** The start of the partition, and that of the leader's log. They differ only with tiered storage. */
+const EARLIEST = -2
 const EARLIEST_LOCAL = -4
 const LATEST = -1
 
@@ -312,7 +313,7 @@ export class ReplicaFetcher implements AsyncDisposable {
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE') {
+    if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.isTiered) {
       this.#options.logger.info(
         'The object store has what this replica lacks: it copies the rest from its leader',
         fields,
@@ -336,7 +337,9 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   async #leaderOffsets(partition: FollowedPartition): Promise<[start: number, end: number]> {
-    return [await this.#listOffset(partition, EARLIEST_LOCAL), await this.#listOffset(partition, LATEST)]
+    // This broker's metadata may lack the tiering yet. Then it takes the start of its log for that of the partition.
+    const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
+    return [await this.#listOffset(partition, earliest), await this.#listOffset(partition, LATEST)]
   }
 
   async #listOffset(partition: FollowedPartition, timestamp: number): Promise<number> {
