@@ -21,6 +21,7 @@ import type { Lie } from '@ottla/broker/testing/process-disk.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { ClientHosts } from './client-hosts.ts'
 import { ClusterProbes } from './cluster-probes.ts'
+import { copyOf, restore } from './disk-copy.ts'
 import { FailingObjects } from './faults/failing-objects.ts'
 import {
   DATA_DIRECTORY,
@@ -75,7 +76,7 @@ const MEMORY_BYTES = 2 ** 31
 const JOURNAL_LIMITS = { capacityBytes: 512 * 1024, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
 
 export class SimulatedCluster implements AsyncDisposable {
-  readonly time = new FakeTime({ isAlone: true })
+  readonly time: FakeTime
   readonly network: MemoryNetwork
   readonly store: MemoryStore
   /** What `object.store` names on all brokers. */
@@ -93,8 +94,10 @@ export class SimulatedCluster implements AsyncDisposable {
   #image: { readonly revision: number; readonly image: MetadataImage } | null = null
   #storeDelayMsMax = 0
 
-  private constructor(options: ClusterOptions) {
+  /** `original`: shares its time, object store and probes. */
+  private constructor(options: ClusterOptions, original?: SimulatedCluster) {
     this.#options = options
+    this.time = original?.time ?? new FakeTime({ isAlone: true })
     this.store = new MemoryStore({ content: this.#content })
     const delays = seededRandom(`store ${options.seed}`)
     const delayMs = () => (this.#storeDelayMsMax === 0 ? 0 : delays.below(this.#storeDelayMsMax + 1))
@@ -102,11 +105,11 @@ export class SimulatedCluster implements AsyncDisposable {
     const { distanceMs } = options.pace ?? NO_PACE
     const { time } = this
     const objects = { store: new MemoryObjectStore({ clock: time }), random: seededRandom(`objects ${options.seed}`) }
-    this.objects = new FailingObjects({ ...objects, time })
+    this.objects = original?.objects ?? new FailingObjects({ ...objects, time })
     this.network = new MemoryNetwork({ timers: time, random: seededRandom(`network ${options.seed}`), distanceMs })
     const { trial } = options
     if (trial !== undefined) trial.clock = time
-    this.probes = trial === undefined ? null : new ClusterProbes(trial, time)
+    this.probes = original?.probes ?? (trial === undefined ? null : new ClusterProbes(trial, time))
     const { network } = this
     this.clients = new ClientHosts({ time, network, seed: options.seed, bootstrap: () => this.bootstrap })
   }
@@ -442,6 +445,25 @@ export class SimulatedCluster implements AsyncDisposable {
       content.history.length = 0
       content.revision++
     }
+  }
+
+  /**
+   * Another cluster on a network of its own, with a snapshot of all disks and of the metadata, and with the same object store. Its brokers
+   * do not run yet.
+   */
+  copy(name: string): SimulatedCluster {
+    const seed = `${name} of ${this.#options.seed}`
+    const copy = new SimulatedCluster({ ...this.#options, seed }, this)
+    for (const [id, { disk, version, logDirectories }] of this.#machines) {
+      const machine = new Machine(id, { time: this.time, seed, version, pace: NO_PACE, logDirectories })
+      for (const path of logDirectories) if (disk.exists(path)) restore(machine.disk, copyOf(disk, path))
+      machine.disk.syncAll()
+      copy.#machines.set(id, machine)
+    }
+    for (const [key, entry] of this.#content.entries)
+      if (entry.leaseEpoch === null) copy.#content.entries.set(key, entry)
+    copy.#content.revision = this.#content.revision + 1
+    return copy
   }
 
   /** Removes files of a broker that does not run. */

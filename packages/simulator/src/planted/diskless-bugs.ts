@@ -23,9 +23,14 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'old-process-sweeps-successor',
     focus: 'tiered',
-    what: 'A replaced process sweeps without a session, and takes its successor for an earlier writer',
+    what: 'A replaced process sweeps without a session and without the lease, and takes its successor for an earlier writer',
     edits: [
       NO_QUARANTINE,
+      {
+        file: 'broker/src/partition/remote/store-lease.ts',
+        from: "return this.#state === 'held'",
+        to: 'return this.#wasHeld',
+      },
       {
         file: SWEEP,
         from: 'const { session, probes } = this.#options',

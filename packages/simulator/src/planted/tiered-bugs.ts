@@ -3,6 +3,7 @@ import type { Edit, PlantedBug } from './bugs.ts'
 
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
 const REPAIR = 'broker/src/partition/remote/manifest-repair.ts'
+const STORE_LEASE = 'broker/src/partition/remote/store-lease.ts'
 const REMOTE_WRITER = 'broker/src/partition/remote/remote-writer.ts'
 const RECOVERY_CHECK = 'if (offset >= neededEndOffset ||'
 
@@ -13,11 +14,16 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'restore-truncates-bucket',
     focus: 'tiered',
-    what: 'A leader that was restored from a backup silently cuts the manifest to its log',
+    what: 'A leader that was restored from a backup cuts the manifest to its log',
     edits: [
       { file: 'broker/src/partition/remote/log-comparison.ts', from: 'if (elected === null) return', to: 'return' },
-      { file: REPAIR, from: "this.#host.parts.probes?.reach('manifest.truncated')", to: '' },
     ],
+  },
+  {
+    name: 'copy-takes-over-bucket',
+    focus: 'tiered',
+    what: 'A copy of the cluster acquires the lease although the original renews it',
+    edits: [{ file: STORE_LEASE, from: 'return lease === null || (unchangedMs', to: 'return true || (unchangedMs' }],
   },
   {
     name: 'older-manifest-loses-segments',

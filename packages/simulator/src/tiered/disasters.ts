@@ -1,6 +1,6 @@
 /**
  * Faults after which the parts of a cluster disagree about the past: a backup is restored against a newer bucket, the bucket or a manifest
- * is rolled back, objects are lost, and a broker is replaced while its old process keeps running.
+ * is rolled back, objects are lost, a broker is replaced while its old process keeps running, and a copy of the cluster starts beside it.
  */
 import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
 import { copyOf, restore } from '../disk-copy.ts'
@@ -9,8 +9,8 @@ import { ProcessFaults } from '../faults/process-faults.ts'
 import { DATA_DIRECTORY } from '../machine.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'
+import { ClusterCopy } from './cluster-copy.ts'
 import type { Operator } from './operator.ts'
-import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
 /** The age of a backup when it is restored. */
@@ -18,21 +18,10 @@ const BACKUP_AGE_MS_MAX = 8000
 const RESTORE_MS = 100
 /** Each needs CPU time until the faults end. */
 const OLD_PROCESSES_MAX = 2
-const HINDER_RESTORE = [
-  'remote.comparison-timed-out',
-  'manifest.truncated',
-  'manifest rolled back',
-  'manifest lost',
-  'bucket rolled back',
-]
-
-/**
- * Whether acknowledged records may be lost. After a restore, the bucket's newer ones survive only if the leader reads an intact manifest
- * before its own log has committed records at their offsets.
- */
-export function mayHaveLostRecords({ counts }: Trial, { isUnclean }: TieredPlan): boolean {
-  return isUnclean || (counts.has('backup restored') && HINDER_RESTORE.some((event) => counts.has(event)))
-}
+/** Longer than a restored leader waits for its manifest. */
+const OUTAGE_AFTER_RESTORE_MS = 7000
+/** After a restore, the bucket's newer records survive only if the leader reads an intact manifest before it reuses their offsets. */
+const HINDER_RESTORE = ['remote.comparison-timed-out', 'manifest rolled back', 'manifest lost', 'bucket rolled back']
 
 export class Disasters {
   readonly #host: FaultHost
@@ -42,6 +31,7 @@ export class Disasters {
   readonly #processes: ProcessFaults
   #oldProcesses = 0
   #hasBackup = false
+  #hasCopy = false
 
   constructor(host: FaultHost, { trial, operator }: { readonly trial: Trial; readonly operator: Operator }) {
     this.#host = host
@@ -66,6 +56,7 @@ export class Disasters {
     return [
       ...(isChecked ? ofManifests : []),
       ['restored-backup', () => this.#backUp()],
+      ['cluster-copy', () => this.#copyCluster()],
       ['replaced-process', (id) => this.#replaceProcess(id)],
       ['lost-object', onTopic((topic) => (topic.plan.isDiskless ? this.#loseShared() : this.#loseSegment(topic)))],
     ]
@@ -86,7 +77,8 @@ export class Disasters {
     const restoreMetadata = cluster.snapshotMetadata()
     const endOffsets = new Map(topics.map((topic) => [topic, topic.history.endOffset]))
     log('a backup of all disks and of the metadata is taken')
-    after(random.below(BACKUP_AGE_MS_MAX), () => {
+    const hasOutage = this.#trial.has('outage-after-restore', 3)
+    after(random.below(hasOutage ? BACKUP_AGE_MS_MAX / 2 : BACKUP_AGE_MS_MAX), () => {
       this.#hasBackup = false
       if (this.#operator.deletions !== deletions) return
       for (const [id, copy] of disks) {
@@ -98,14 +90,32 @@ export class Disasters {
       }
       for (const topic of topics) topic.forgottenEpoch = Math.max(topic.forgottenEpoch, topic.state.leaderEpoch)
       restoreMetadata()
+      if (hasOutage) this.#interruptStore()
       for (const [topic, endOffset] of endOffsets) void this.#keepAfterRestore(topic, endOffset)
     })
+  }
+
+  #interruptStore(): void {
+    const { cluster, after, log } = this.#host
+    cluster.objects.isDown = true
+    const endMs = after(OUTAGE_AFTER_RESTORE_MS, () => {
+      cluster.objects.isDown = false
+    })
+    log(`the object store is down until ${endMs}`)
+  }
+
+  #copyCluster(): void {
+    // A rollback may remove the lease.
+    if (this.#hasCopy || this.#trial.features.has('disaster:bucket-rollback')) return
+    this.#hasCopy = true
+    void new ClusterCopy(this.#host).run(() => this.#report('cluster copied', 'the copy starts on the same bucket'))
   }
 
   /** What the backup or the bucket has must survive. */
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
-    topic.history.rollBack(Math.max(backupEndOffset, copiedEndOffset))
+    const isHindered = (): boolean => HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
+    topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
       'backup restored',
       `it has ${topic.name} up to ${backupEndOffset}, the bucket up to ${copiedEndOffset}`,

@@ -14,7 +14,6 @@ import {
   unfinishedWork,
 } from './background-work.ts'
 import { Bucket } from './bucket.ts'
-import { mayHaveLostRecords } from './disasters.ts'
 import type { Operator } from './operator.ts'
 import { type Reading, rangesOf } from './record-history.ts'
 import type { TieredPlan } from './tiered-plan.ts'
@@ -155,12 +154,12 @@ export class FinalChecks {
   }
 
   async #checkRecords(topic: TopicLoad): Promise<Reading> {
-    const { trial, plan } = this.#options
+    const { plan } = this.#options
     const reading = await this.#within(readAll(topic), `stuck: a consumer of ${topic.name} does not reach the end`)
     const view = await this.#viewOf(topic)
     if (view === null) throw new Anomaly(`stuck: a replica of ${topic.name} is offline`)
     const [anomaly] = [
-      ...(mayHaveLostRecords(trial, plan) ? [] : topic.history.check(reading, view.leader.logStartOffset)),
+      ...(plan.isUnclean ? [] : topic.history.check(reading, view.leader.logStartOffset)),
       ...missingObjects(view, { allowsGaps: false }),
     ]
     if (anomaly !== undefined) throw new Anomaly(`${anomaly} (${topic.name})`)

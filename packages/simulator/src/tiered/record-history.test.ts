@@ -61,10 +61,23 @@ test('reports another record at an acknowledged offset, and a consumer that goes
 test('after a restore, only offsets from the given one on may be used again', () => {
   const history = historyOf(4)
   const inFlight = history.send({ name: 'old', isSupersedable: false })
-  history.rollBack(2)
+  history.rollBack({ backupEndOffset: 1, copiedEndOffset: 2, isHindered: () => false })
   inFlight(4)
   history.send({ name: '2', isSupersedable: false })(2)
   assert.deepEqual(history.check(read(history, [0, 1, 2]), 0), [])
   history.send({ name: 'new', isSupersedable: false })(1)
   assert.equal(history.anomalies[0], 'lost: offset 1 was acknowledged for two records')
+})
+
+test('a hindered restore excuses the loss of what only the bucket had, but not of what the backup had', () => {
+  const history = historyOf(4)
+  history.rollBack({ backupEndOffset: 2, copiedEndOffset: 4, isHindered: () => true })
+  assert.deepEqual(history.check(read(history, [0, 1]), 0), [])
+  assert.deepEqual(history.check(read(history, [0]), 0), ['lost: the acknowledged records at 1 cannot be read'])
+})
+
+test('two leaders may differ only in records that compaction can remove', () => {
+  const history = historyOf(3)
+  history.send({ name: '3', isSupersedable: true })
+  assert.deepEqual(history.differences(read(history, [0, 1, 2]), read(history, [0, 2, 3])), [1])
 })

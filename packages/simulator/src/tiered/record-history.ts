@@ -27,13 +27,22 @@ export interface Reading {
   position: number
 }
 
+export interface Restore {
+  readonly backupEndOffset: number
+  readonly copiedEndOffset: number
+  readonly isHindered: () => boolean
+}
+
 export class RecordHistory {
   /** Records below this offset were deleted for certain. */
   deletedTo = 0
   /** While this is set, any record may be deleted. */
   #isUnbounded = false
   #deletableTo = 0
-  readonly #acknowledged = new Map<number, SentRecord>()
+  readonly #records = new Map<number, SentRecord>()
+  /** The offsets of acknowledged records that only the bucket had at a restore. */
+  #bucketOnly: number[] = []
+  #isRestoreHindered = (): boolean => false
   /** The names of the records that compaction may remove, whether they were acknowledged or not. */
   readonly #supersedable = new Set<string>()
   #readings: Reading[] = []
@@ -43,6 +52,12 @@ export class RecordHistory {
   /** Records below this offset may have been deleted. */
   get deletableTo(): number {
     return this.#isUnbounded ? Number.POSITIVE_INFINITY : this.#deletableTo
+  }
+
+  /** The acknowledged records that no restore has lost. */
+  get #acknowledged(): Map<number, SentRecord> {
+    if (this.#isRestoreHindered()) for (const offset of this.#bucketOnly.splice(0)) this.#records.delete(offset)
+    return this.#records
   }
 
   /** The offset after the last acknowledged record. */
@@ -76,15 +91,19 @@ export class RecordHistory {
   }
 
   /**
-   * The cluster was restored from a backup: records from this offset on may be lost, and their offsets may be used again. Requests and
-   * readings that are in flight are ignored.
+   * The cluster was restored from a backup: records that neither it nor the bucket has are lost, and their offsets may be used again. So are
+   * those that only the bucket has, once `isHindered` is true. Requests and readings that are in flight are ignored.
    */
-  rollBack(endOffset: number): void {
+  rollBack({ backupEndOffset, copiedEndOffset, isHindered }: Restore): void {
     this.#anomalies.push(...this.#readings.flatMap((reading) => this.#checkReading(reading)))
     this.#readings = []
     this.#generation++
     this.deletedTo = 0
-    for (const offset of this.#acknowledged.keys()) if (offset >= endOffset) this.#acknowledged.delete(offset)
+    const endOffset = Math.max(backupEndOffset, copiedEndOffset)
+    for (const offset of this.#acknowledged.keys()) if (offset >= endOffset) this.#records.delete(offset)
+    const isBucketOnly = (offset: number): boolean => offset >= backupEndOffset || this.#bucketOnly.includes(offset)
+    this.#bucketOnly = [...this.#records.keys()].filter(isBucketOnly)
+    this.#isRestoreHindered = isHindered
   }
 
   beginReading(position: number): Reading {

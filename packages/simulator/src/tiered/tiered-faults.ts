@@ -27,9 +27,17 @@ const OFFERED = { brokers: 4, objects: 3, operations: 2 }
 const DISASTER_ONE_IN: { readonly [name: string]: number } = {
   'replaced-process': 2,
   'restored-backup': 4,
+  'cluster-copy': 4,
   'any-lost-disk': 1,
 }
 const OTHER_DISASTER_ONE_IN = 6
+/** When a disaster occurs first, in shares of the time with faults. These need long to show their consequences. */
+const FIRST_SHARES: { readonly [name: string]: readonly [number, number] } = {
+  'replaced-process': [0, 0.2],
+  'restored-backup': [0.05, 0.4],
+  'cluster-copy': [0.1, 0.4],
+}
+const OTHER_FIRST_SHARES = [0.2, 0.7] as const
 
 export interface TieredFaultsOptions {
   readonly trial: Trial
@@ -58,7 +66,8 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
   for (const [name, begin] of disasters) {
     const random = trial.random(`first ${name}`)
     const id = host.cluster.ids[random.below(plan.brokers)]!
-    const share = name === 'replaced-process' ? 0.2 * random.float() : 0.2 + 0.5 * random.float()
+    const [from, to] = FIRST_SHARES[name] ?? OTHER_FIRST_SHARES
+    const share = from + (to - from) * random.float()
     host.after(share * trial.faultsMs, () => begin(id))
   }
   return [...offered, ...disasters]

@@ -7,7 +7,14 @@ export const TIERED_SCENARIO: Scenario = {
   name: 'tiered',
   summary: 'tiered and diskless topics, and their bucket',
   faultsMs: 15_000,
-  expected: [...REMOTE_PROBES.states, ...REMOTE_PROBES.branches, 'process replaced', 'object lost'],
+  expected: [
+    ...REMOTE_PROBES.states,
+    ...REMOTE_PROBES.branches,
+    'process replaced',
+    'object lost',
+    'backup restored',
+    'cluster copied',
+  ],
   knownFaults: [],
   run: runTieredTrial,
 }

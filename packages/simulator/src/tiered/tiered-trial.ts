@@ -8,7 +8,6 @@ import { SimulatedCluster } from '../cluster.ts'
 import { FaultSchedule } from '../faults/fault-schedule.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'
-import { mayHaveLostRecords } from './disasters.ts'
 import { Anomaly, FinalChecks } from './final-checks.ts'
 import { type Operation, Operator } from './operator.ts'
 import { tieredFaults } from './tiered-faults.ts'
@@ -117,12 +116,12 @@ class TieredTrial {
 
   /** Lets time pass until `acting` ends or an anomaly shows. Losses come first: they are what a user notices. */
   async #watch(acting: Promise<void>): Promise<string[]> {
-    const { cluster, plan, trial } = this.#options
+    const { cluster, plan } = this.#options
     const outcome: { isDone: boolean; error?: unknown } = { isDone: false }
     void acting.catch((error) => Object.assign(outcome, { error })).then(() => Object.assign(outcome, { isDone: true }))
     const seen = (): string[] => {
       const { topics, deletedTopics } = this.#operator
-      const checked = mayHaveLostRecords(trial, plan) ? [] : [...topics, ...deletedTopics]
+      const checked = plan.isUnclean ? [] : [...topics, ...deletedTopics]
       return checked.flatMap(({ name, history }) => history.anomalies.map((anomaly) => `${anomaly} (${name})`))
     }
     while (!outcome.isDone && seen().length === 0) {

@@ -137,6 +137,22 @@ test('what earlier leaders have left over is quarantined for three days, and obj
   assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
 })
 
+test('a start that an earlier leader may have assumed ends no quarantine, but retention.ms does', async () => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
+  await objects.delete([`${PREFIX}${MANIFEST_NAME}`])
+  const left: number[] = []
+  for (const retentionMs of [-1, 1000]) {
+    const next = await leader(objects, { leaderEpoch: 2, segments: 2 })
+    const rules = { ...RULES, retention: { ...ENDLESS, retentionMs } }
+    Object.assign(next.remote.partition, { logStartOffset: 2, knownStartOffset: 2, highWatermark: 2, rules })
+    next.fixture.time.jumpWall(2 ** 41)
+    await next.run()
+    left.push((await namesIn(objects)).filter((name) => name.endsWith('.segment')).length)
+  }
+  assert.deepEqual(left, [2, 0])
+})
+
 test('a write whose answer was lost is not repeated, and its objects stay', async () => {
   const objects = new MemoryObjectStore()
   let isLost = true

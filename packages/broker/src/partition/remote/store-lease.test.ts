@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
+import { bytesSource, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+import { LeaseError, StoreLease } from './store-lease.ts'
+
+const KEY = 'leases/c'
+
+function fixture() {
+  const [store, time, logger] = [new MemoryObjectStore(), new FakeTime(), new MemoryLogger()]
+  const state = { isFull: false, writes: 0 }
+  const put: MemoryObjectStore['put'] = async (...request) => {
+    if (state.isFull) throw new ObjectStoreError('No room', 'full')
+    state.writes++
+    return await store.put(...request)
+  }
+  /** `registered`: the incarnations in the metadata of this process. */
+  const start = (incarnation: string, registered = [incarnation], session = { isLive: () => true }): StoreLease => {
+    const brokers = () => new Map(registered.map((one, id) => [id, { incarnation: one }]))
+    const image = () => ({ clusterId: 'c', brokers: brokers() }) as unknown as MetadataImage
+    const ports = { store: { get: store.get.bind(store), put }, clock: time, logger }
+    return new StoreLease({ ...ports, incarnation, image, session, intervalMs: () => 30_000 })
+  }
+  const run = async (seconds: number, leases: readonly StoreLease[]): Promise<boolean[]> => {
+    for (let second = 0; second < seconds; second++) {
+      for (const lease of leases) await lease.refreshIfDue()
+      await time.run(1000)
+    }
+    return leases.map(({ isHeld }) => isHeld)
+  }
+  return { store, logger, state, start, run }
+}
+
+test('a member admits a new process of its cluster at once, and one of them renews the lease', async () => {
+  const { start, run, state, store } = fixture()
+  const registered = ['first-secret']
+  const first = start('first-secret', registered)
+  await first.assertHeld()
+  registered.push('second-secret')
+  const second = start('second-secret', registered)
+  assert.deepEqual(await run(2, [second, first]), [false, true])
+  assert.deepEqual(await run(1, [second, first]), [true, true])
+  state.writes = 0
+  await run(3600, [first, second])
+  assert.equal(state.writes, 120)
+  assert.doesNotMatch(String((await store.get(KEY, { position: 0, bytesMax: 1000 })).content), /secret/)
+})
+
+test('after a restart of all brokers, the lease is acquired when it has expired', async () => {
+  const { start, run, logger } = fixture()
+  await start('before').assertHeld()
+  const restarted = start('after')
+  await assert.rejects(restarted.assertHeld(), LeaseError)
+  restarted.assertNotInUse()
+  assert.deepEqual(await run(89, [restarted]), [false])
+  assert.deepEqual(await run(2, [restarted]), [true])
+  assert.ok(logger.lines.every(({ level }) => level === 'info'))
+})
+
+test('a copy never acquires the lease, also when the original stops later', async () => {
+  const { start, run, logger, store } = fixture()
+  // The snapshot has the registrations of the original.
+  const [original, copy] = [start('original'), start('copy', ['copy', 'original'])]
+  assert.deepEqual(await run(100, [original, copy]), [true, false])
+  assert.throws(() => copy.assertNotInUse(), LeaseError)
+  assert.equal(logger.lines.filter(({ level }) => level === 'error').length, 1)
+  await store.delete([KEY])
+  assert.deepEqual(await run(600, [copy]), [false])
+})
+
+test('a process without a session does not renew the lease, and loses it to its successor', async () => {
+  const { start, run } = fixture()
+  let isLive = true
+  const old = start('old', ['old'], { isLive: () => isLive })
+  await old.assertHeld()
+  isLive = false
+  assert.deepEqual(await run(130, [old, start('new')]), [false, true])
+})
+
+test('a corrupt lease expires, and a full store does not block the deletions that make room', async () => {
+  const { start, run, store, state } = fixture()
+  await store.put(KEY, bytesSource(Buffer.from('{')))
+  state.isFull = true
+  const lease = start('only')
+  assert.deepEqual([await run(80, [lease]), await run(20, [lease])], [[false], [true]])
+})

@@ -1,0 +1,40 @@
+/** A copy of a cluster that starts beside the original, with the same object store. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deleteRecords, deleteTopics } from '@ottla/client/admin.ts'
+import { Bucket } from './tiered/bucket.ts'
+import { numbers, PLACE, TOPIC, tieredWorld } from './tiered-world.ts'
+
+for (const isDiskless of [false, true]) {
+  test(`a copy changes no object of a ${isDiskless ? 'diskless' : 'tiered'} topic, whatever it deletes`, async () => {
+    const settings = { 'diskless.merge.interval.ms': '2000' }
+    await using w = await tieredWorld({
+      replicas: [1, 2, 3],
+      configs: { 'diskless.enable': `${isDiskless}` },
+      settings,
+    })
+    const { cluster } = w
+    const { time } = cluster
+    const objects = async () => [...(await new Bucket(cluster).copy())].filter(([key]) => !key.startsWith('leases/'))
+    await w.put(4)
+    const copy = cluster.copy('copy')
+    await w.put(6)
+    await time.run(20_000)
+    const before = await objects()
+    for (const id of copy.ids) await copy.startBroker(id)
+    await time.run(5000)
+    const client = await copy.client()
+    await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 3 }], { timeoutMs: 1000 }))
+    const partitions = copy.ids.flatMap((id) => [...copy.broker(id).partitions()])
+    assert.equal(partitions.find(({ isLeader }) => isLeader)!.logStartOffset, 3)
+    await time.run(5000)
+    await time.until(deleteTopics(client, [TOPIC]))
+    await time.run(5000)
+    await time.until(client[Symbol.asyncDispose]())
+    await copy[Symbol.asyncDispose]()
+    assert.deepEqual(await objects(), before)
+    assert.ok(copy.logger(1).lines.some(({ message }) => message.startsWith('Another running cluster')))
+    await w.put(2)
+    assert.deepEqual(await w.read(), numbers(12))
+  })
+}
