@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk/disk.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
@@ -78,6 +79,21 @@ test('a leader without a successor leads again in a new epoch, once its log is b
   for (const id of [2, 3]) await w.cluster.startBroker(id)
   await w.cluster.time.untilTrue(() => w.state().isr.length === 3)
   await w.send('c')
+  assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
+})
+
+test('a failed log that has lost records above its checkpoint does not lead when it is open again', async () => {
+  await using w = await world('damaged')
+  for (const value of ['a', 'b', 'c']) await w.send(value)
+  for (const id of [2, 3]) await w.cluster.stopBroker(id)
+  const file = w.cluster.disk(1).open(LOG_PATH)
+  file.write(Buffer.from('?'), file.size() - 2)
+  file.close()
+  const [partition] = w.cluster.broker(1).partitions()
+  partition!.log.takeOffline(new DiskError('I/O error', 'EIO'))
+  await w.cluster.time.run(10_000)
+  for (const id of [2, 3]) await w.cluster.startBroker(id)
+  await w.cluster.time.untilTrue(() => w.state().isr.length === 3)
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 

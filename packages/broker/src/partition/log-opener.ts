@@ -360,7 +360,7 @@ export class LogOpener implements AsyncDisposable {
     })
     try {
       if (recalled === null) {
-        this.#refuseCut(replica, { partition, directory, segmentJitter })
+        this.#refuseCut(replica, { partition, directory, segmentJitter }, known?.syncedOffset ?? 0)
         await settleOpened(disk, { partition, directory, segmentJitter })
       }
     } catch (error) {
@@ -374,11 +374,12 @@ export class LogOpener implements AsyncDisposable {
 
   /**
    * Throws DiskError if the log has lost durable records, and could be elected without them. It is taken into use when the controller
-   * knows of that. What is left of it may go on at once if no other replica has the records.
+   * knows of that. What is left of it may go on at once if no other replica has the records. `syncedOffset` is that of the failed log
+   * that this one replaces: the checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
    */
-  #refuseCut(replica: Replica, held: Held): void {
+  #refuseCut(replica: Replica, held: Held, syncedOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
-    const durableEnd = durableEndOf(held)
+    const durableEnd = Math.max(durableEndOf(held), syncedOffset)
     const key = keyOfReplica(replica)
     this.#cut.delete(key)
     const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
