@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
 import type { Log, LogOptions } from '../log.ts'
 import { CorruptLogError } from '../log-errors.ts'
+import { SCAN_BYTES_MAX } from '../segment/batch-scan.ts'
 import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing.ts'
 
 const FIRST = `${DIRECTORY}/00000000000000000000.log`
@@ -133,6 +134,18 @@ test('a damaged base offset does not make a log longer, also in the last batch o
     const log = await one.open({ recoveryPoint: 0 })
     assert.deepEqual([await one.offsets(log), log.logEndOffset], [upTo(3), 3])
   }
+})
+
+test('a damaged base offset does not make a log longer if its batch fills a read', async () => {
+  const fixture = new LogFixture()
+  const written = await fixture.finished(fixture.open())
+  for (const valueBytes of [10, SCAN_BYTES_MAX, 10]) fixture.append(written, { valueBytes })
+  await fixture.finished(written[Symbol.asyncDispose]())
+  const bytes = fixture.disk.readFile(FIRST)
+  bytes.writeBigInt64BE(257n, BATCH_BYTES)
+  fixture.disk.replaceFile(FIRST, bytes)
+  const log = await fixture.finished(fixture.open({ recoveryPoint: 0 }))
+  assert.equal(log.logEndOffset, 1)
 })
 
 test('the segments behind damage are kept with it, as they are', async () => {

@@ -26,7 +26,7 @@
  *    restored.
  */
 import { assert } from '@ottla/base/assert.ts'
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import {
@@ -346,9 +346,12 @@ class Recovery {
     const nextSegmentOffset = this.#segments[this.#segments.indexOf(segment) + 1]?.baseOffset ?? -1
     const position = await segment.scan(range, (buffer, at, batchPosition) => {
       if (!isNextBatch(buffer, at, { endOffset, checkedOffset })) return false
-      const isLast = batchPosition + batchSize(buffer, at) === fileBytes
-      const nextOffset = isLast ? nextSegmentOffset : offsetAfter(buffer, at)
-      if (isMisplaced(buffer, at, { endOffset, nextOffset })) return false
+      if (batchBaseOffset(buffer, at) > endOffset) {
+        const next = batchPosition + batchSize(buffer, at)
+        const nextOffset =
+          next === fileBytes ? nextSegmentOffset : (offsetAfter(buffer, at) ?? readBaseOffset(segment.open(), next))
+        if (isMisplaced(buffer, at, { endOffset, nextOffset })) return false
+      }
       segment.add(indexedBatch(buffer, at), indexIntervalBytes)
       this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
       const ended = this.#derived.producers.applied(buffer, at, nowMs)
@@ -498,16 +501,22 @@ function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: E
 }
 
 /**
- * Whether the batch follows a gap and overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
+ * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
  * a log that kept this batch would seem longer than the other replicas and win an election.
  */
 function isMisplaced(buffer: Buffer, at: number, around: { endOffset: number; nextOffset: number }): boolean {
   const { endOffset, nextOffset } = around
-  return batchBaseOffset(buffer, at) > endOffset && nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
+  return nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
 }
 
-/** The base offset of the next batch; −1 if its header is not in the buffer. */
-function offsetAfter(buffer: Buffer, at: number): number {
+/** The base offset of the next batch; null if its header is not in the buffer. */
+function offsetAfter(buffer: Buffer, at: number): number | null {
   const next = at + batchSize(buffer, at)
-  return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : -1
+  return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : null
+}
+
+/** −1 if the file has no complete header at this position. Throws DiskError. */
+function readBaseOffset(file: DiskFile, position: number): number {
+  const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
+  return file.readSync(header, position) === BATCH_OVERHEAD ? batchBaseOffset(header, 0) : -1
 }
