@@ -300,3 +300,18 @@ test('a damaged log does not starve a later partition whose batch exceeds its li
   assert.equal(errorName(damaged!.errorCode), 'CORRUPT_MESSAGE')
   assert.deepEqual(offsetsOf(large!), [0])
 })
+
+test('damaged logs do not starve a batch that exceeds its limit while a later partition has records', async () => {
+  const opened = await open({ partitions: 4 })
+  for (const partition of [0, 1, 2, 3]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
+  await using world = await opened.world.restart()
+  const client = await world.connect()
+  const asked = [{ partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }, {}]
+  assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[0], [], [], [0]])
+  for (const partition of [0, 1]) {
+    const file = world.disk.open(`./data/t-${partition}/00000000000000000000.log`)
+    file.write(Buffer.alloc(20), 0)
+    file.close()
+  }
+  assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[], [], [0], [0]])
+})

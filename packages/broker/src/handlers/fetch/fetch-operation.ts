@@ -13,7 +13,7 @@ import { deferred } from '@ottla/base/deferred.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import { endOffsetOf } from '@ottla/protocol/records/batch.ts'
-import { LATE_LEASE, SKIPPED_LEASE, type WhenFull } from '../../log/read-lease.ts'
+import { EMPTY_LEASE, LATE_LEASE, SKIPPED_LEASE, type WhenFull } from '../../log/read-lease.ts'
 import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from '../../log/segment/open-segments.ts'
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
@@ -40,6 +40,7 @@ import {
 import { SendingThrottle } from './sending-throttle.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config'>
+type FailedReads = ReadonlyMap<SessionPartition, PartitionResult>
 
 /** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
 const GRANT_DIVISOR = 4
@@ -226,8 +227,14 @@ export class FetchOperation implements PartitionFetch {
     return this.parts.config().selectsNearestReplica
   }
 
-  /** Reads all due partitions and answers whether the reply can be sent. If not, the partitions report their changes. */
-  async #readAll(): Promise<boolean> {
+  /**
+   * Reads all due partitions and answers whether the reply can be sent. If not, the partitions report their changes.
+   *
+   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has returned
+   * nothing, the other partitions are read again: otherwise a damaged log would starve those whose batches are larger than their limit.
+   * `failed` has the results that are not read again.
+   */
+  async #readAll(failed?: FailedReads): Promise<boolean> {
     const { partitions, incremental } = this.request.session
     partitions.takeMoved()
     this.#hasMoved = false
@@ -242,17 +249,18 @@ export class FetchOperation implements PartitionFetch {
         await this.#finish(reading, due)
         reading = []
       }
-      const result = readPartition(this, target, this.#leftBytes)
+      const result = failed?.get(target) ?? readPartition(this, target, this.#leftBytes)
       reading.push(result)
+      if (result instanceof Promise && this.isEmpty) firstFileRead ??= target
       if (result instanceof Promise) this.#readingBytes += Math.max(1, Math.min(target.asked.maxBytes, this.#leftBytes))
       else this.#add(result)
-      if (this.#readingBytes > 0) firstFileRead ??= target
     }
     if (this.#readingBytes > 0) await this.#finish(reading, due)
     else this.#results.push(...(reading as PartitionResult[]))
-    if (this.#hasSkipped) await this.#readSkipped()
     this.isObserved = true
-    if (firstFileRead !== null && this.#hasNothing) await this.#readOversized(firstFileRead)
+    const first = firstFileRead && this.#results.find(({ target }) => target === firstFileRead)
+    if (first?.lease === EMPTY_LEASE && !this.#released) return this.#readAll(this.#takeFailed(first, failed))
+    if (this.#hasSkipped) await this.#readSkipped()
     // Only an incremental reply may leave out partitions, so only there can a partition be skipped.
     const atRest = incremental ? this.#results.filter((result) => isAtRest(this, result)) : []
     for (const { target } of atRest) partitions.rest(target)
@@ -318,26 +326,13 @@ export class FetchOperation implements PartitionFetch {
     this.#hasSkipped = true
   }
 
-  get #hasNothing(): boolean {
-    return this.#readBytes === 0 && !this.#hasSkipped && !this.#isLate
-  }
-
-  /**
-   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has failed, the
-   * later partitions are read again one by one. Otherwise a damaged log would starve those whose batches are larger than their limit.
-   */
-  async #readOversized(firstFileRead: SessionPartition): Promise<void> {
-    const results = [...this.#results]
-    const first = results.findIndex(({ target }) => target === firstFileRead)
-    for (let index = first + 1; index < results.length && this.#hasNothing; index++) {
-      const { target, response } = results[index]!
-      if (response.errorCode !== 0) continue
-      const reading = readPartition(this, target, this.#limitBytes)
-      target.listen()
-      results[index] = await reading
-      this.#results = results
-      this.#add(results[index]!)
-    }
+  /** Drops all results. Returns those with an error, together with `first` and the `earlier` ones. */
+  #takeFailed(first: PartitionResult, earlier?: FailedReads): FailedReads {
+    const failed = this.#results.filter(
+      (result) => result === first || result.response.errorCode !== 0 || earlier?.has(result.target),
+    )
+    this.#dropResults()
+    return new Map(failed.map((result) => [result.target, result]))
   }
 
   #add({ lease }: PartitionResult): void {
