@@ -7,7 +7,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
-import type { ProducerRecord } from './producer/producer-record.ts'
+import { copyOf, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
 
 /** A Producer or a Transaction. */
 export interface Sends {
@@ -88,7 +88,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
       encoded = Promise.reject(error)
     }
     if (!isPromise(encoded) && this.#earlier === null) return to.send(this.name, encoded)
-    const coming = this.#behindEarlier(encoded)
+    const coming = this.#behindEarlier(isPromise(encoded) ? encoded : copyOf(encoded))
     return to.sendSoon?.(this.name, coming) ?? coming.then((ready) => to.send(this.name, ready))
   }
 
@@ -112,7 +112,9 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   }
 
   #encoded({ key = null, value, ...rest }: TypedRecord<KIn, VIn>): Encoded {
-    const headers = this.#isLate ? [...(rest.headers ?? [])] : []
+    const headers = this.#isLate
+      ? (rest.headers ?? []).map((one) => ({ key: one.key, value: ownBytes(one.value) }))
+      : []
     const { name: topic } = this
     const keyBytes = key === null ? null : this.#key.encode(key, { topic, part: 'key', headers })
     // The value may be refused before anybody waits for the key.
@@ -120,7 +122,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     const valueBytes = value === null ? null : this.#value.encode(value, { topic, part: 'value', headers })
     const others = this.#isLate ? { ...rest, headers } : rest
     if (!isPromise(keyBytes) && !isPromise(valueBytes)) return { ...others, key: keyBytes, value: valueBytes }
-    return Promise.all([keyBytes, valueBytes]).then(([readyKey, readyValue]) => {
+    return Promise.all([ownBytes(keyBytes), ownBytes(valueBytes)]).then(([readyKey, readyValue]) => {
       return { ...others, key: readyKey, value: readyValue }
     })
   }

@@ -1,4 +1,4 @@
-/** Owns what a program gives to `send`: the fields of a record, the check of their types, and their size. */
+/** Owns what a program gives to `send`: the fields of a record, the check of their types, their size, and their copy. */
 import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
 
 export interface ProducerRecord {
@@ -19,6 +19,24 @@ export function sizeOf(record: ProducerRecord): number {
   let size = RECORD_OVERHEAD_BYTES + bytesOf(record.key ?? null) + bytesOf(record.value)
   for (const header of record.headers ?? []) size += 10 + bytesOf(header.key) + bytesOf(header.value)
   return size
+}
+
+/** For a record that has to wait. The caller may reuse its object, headers and bytes as soon as `send` has returned. */
+export function copyOf(record: ProducerRecord): ProducerRecord {
+  // Named one by one, because a spread leaves out the getters of a class.
+  const { partition, key, value, headers, timestampMs } = record
+  const copy: { -readonly [Name in keyof ProducerRecord]: ProducerRecord[Name] } = { ...record, value: ownBytes(value) }
+  if (partition !== undefined) copy.partition = partition
+  if (timestampMs !== undefined) copy.timestampMs = timestampMs
+  if (key !== undefined) copy.key = ownBytes(key)
+  if (Array.isArray(headers))
+    copy.headers = headers.map((header) => ({ key: header.key, value: ownBytes(header.value) }))
+  return copy
+}
+
+/** A copy of bytes. Everything else is returned as it is. */
+export function ownBytes<Part>(part: Part): Part | Buffer {
+  return part instanceof Uint8Array ? Buffer.from(part) : part
 }
 
 /** TypeScript checks this. But a program without types could store text such as "[object Object]", or nothing. */

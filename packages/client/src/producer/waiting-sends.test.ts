@@ -163,3 +163,20 @@ test('a cluster that has no leader for an hour is asked for it less and less oft
   await settled(time, sending, 1500)
   assert.deepEqual(logs[0]!.values, ['a', 'b'])
 })
+
+for (const [state, bufferBytesMax] of [
+  ['an unknown topic', 1e6],
+  ['room in the buffer', 1],
+] as const) {
+  test(`a call that waits for ${state} has read its list and its bytes when it returns`, async () => {
+    const { time, producer, logs } = await world({ bufferBytesMax })
+    if (bufferBytesMax === 1) await settled(time, producer.send('t', { value: 'first' }))
+    const scratch = Buffer.alloc(1)
+    const sends = ['a', 'b', 'c'].map((text) => producer.send('t', { value: scratch.fill(text) }))
+    const list = [{ value: 'd' }, { value: 'e' }]
+    const batch = producer.sendBatch('t', list)
+    list.length = 0
+    await settled(time, Promise.all([...sends, batch]), 1000)
+    assert.deepEqual(logs[0]!.values.slice(-5), ['a', 'b', 'c', 'd', 'e'])
+  })
+}

@@ -10,7 +10,7 @@ import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { topicError } from '../metadata.ts'
 import { isRetriable, withRetries } from '../retry.ts'
 import type { ProducerSettings } from './producer-options.ts'
-import { sizeOf } from './producer-record.ts'
+import { copyOf, sizeOf } from './producer-record.ts'
 import type { RecordAccumulator, SendCall } from './record-accumulator.ts'
 
 /** The reason in the error of a late call, if there is no better one. */
@@ -57,11 +57,12 @@ export class WaitingSends {
     return Array.from(this.#calls, ({ delivery }) => delivery.outcome)
   }
 
-  /** Throws OverloadError if too many calls wait. */
+  /** Keeps copies of the records. Throws OverloadError if too many calls wait. */
   add(call: SendCall): void {
     const { topic, client, onBytes } = this.#options
-    const bytes = call.records.slice(call.taken).reduce((sum, record) => sum + sizeOf(record), 0)
-    if (!this.#calls.push({ ...call, sinceMs: client.ports.clock.monotonicMs(), bytes })) {
+    const records = call.records.slice(call.taken).map(copyOf)
+    const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0)
+    if (!this.#calls.push({ ...call, records, taken: 0, sinceMs: client.ports.clock.monotonicMs(), bytes })) {
       const reason = `${this.#calls.lengthMax} calls wait already: await earlier sends, or raise waitingSendsMax`
       throw new OverloadError(`Cannot send to "${topic}": ${reason}`)
     }
