@@ -18,11 +18,11 @@ process.once('SIGTERM', () => stop.abort())
 while (!stop.signal.aborted) {
   try {
     await consumer.forEachBatch(
-      (batch) =>
+      (batch, context) =>
         producer.transaction(async (transaction) => {
           for (const { key, value } of batch.records())
             void transaction.send('invoices', { key, value: `Invoice for ${value}` })
-          await transaction.sendOffsets(consumer)
+          await transaction.sendOffsets(context)
         }),
       { signal: stop.signal },
     )

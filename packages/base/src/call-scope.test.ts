@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CallScope } from './call-scope.ts'
+import { AsyncValue, CallScope } from './call-scope.ts'
 import { deferred } from './deferred.ts'
 
 test('code of a call is inside after its awaits, and other code is not', async () => {
@@ -39,19 +39,13 @@ test('each scope knows its own calls', async () => {
   await one.run(() => assert.deepEqual([one.isInside, other.isInside], [true, false]))
 })
 
-test('code of a call knows the value of the call, until the call ends', async () => {
-  const scope = new CallScope<string>()
-  const left: Promise<string | undefined>[] = []
-  const gate = deferred<void>()
-  await Promise.all(
-    ['one', 'other'].map((name) =>
-      scope.run(async () => {
-        await Promise.resolve()
-        assert.equal(scope.value, name)
-        left.push(gate.promise.then(() => scope.value))
-      }, name),
-    ),
-  )
-  gate.resolve()
-  assert.deepEqual([scope.value, ...(await Promise.all(left))], [undefined, undefined, undefined])
+test('a value follows the code that has entered it, and no other', async () => {
+  const current = new AsyncValue<string>()
+  const enter = async (name: string): Promise<string | undefined> => {
+    await Promise.resolve()
+    current.enter(name)
+    await Promise.resolve()
+    return current.value
+  }
+  assert.deepEqual([...(await Promise.all([enter('a'), enter('b')])), current.value], ['a', 'b', undefined])
 })

@@ -4,12 +4,11 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 
-/** Each call may have a value, which code inside the call can read. */
-export class CallScope<Value = undefined> {
-  readonly #calls = new AsyncLocalStorage<{ isRunning: boolean; readonly value: Value | undefined }>()
+export class CallScope {
+  readonly #calls = new AsyncLocalStorage<{ isRunning: boolean }>()
 
-  async run<T>(call: () => T | Promise<T>, value?: Value): Promise<T> {
-    const mine = { isRunning: true, value }
+  async run<T>(call: () => T | Promise<T>): Promise<T> {
+    const mine = { isRunning: true }
     try {
       return await this.#calls.run(mine, call)
     } finally {
@@ -21,9 +20,18 @@ export class CallScope<Value = undefined> {
   get isInside(): boolean {
     return this.#calls.getStore()?.isRunning ?? false
   }
+}
 
-  /** The value of the call that the code runs in; undefined outside. */
+/** A value that follows the code through awaits and timers. For hot paths: it costs a fifth of a CallScope, and has no end. */
+export class AsyncValue<Value> {
+  readonly #storage = new AsyncLocalStorage<Value>()
+
+  /** Sets the value for the rest of the current synchronous run, and for all that it starts. */
+  enter(value: Value): void {
+    this.#storage.enterWith(value)
+  }
+
   get value(): Value | undefined {
-    return this.isInside ? this.#calls.getStore()?.value : undefined
+    return this.#storage.getStore()
   }
 }

@@ -5,7 +5,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
 import type { ClientEvent } from './client-events.ts'
 import { classicWorld, places } from './consumer/group-world.ts'
-import { DisposedError, ProcessingTimeoutError } from './errors.ts'
+import { ProcessingTimeoutError } from './errors.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './fake-broker.ts'
 import { Kafka } from './kafka.ts'
 
@@ -83,10 +83,7 @@ test('a group tells of its rebalances, and why a consumer has left it', async ()
     ProcessingTimeoutError,
   )
   await settled(it.time, reading, 40_000)
-  const again = assert.rejects(
-    consumer.forEach(() => {}),
-    DisposedError,
-  )
+  const again = consumer.forEach(() => {})
   await it.time.run(5000)
   await settled(it.time, consumer.leave(), 1000)
   await again

@@ -3,9 +3,25 @@
  * of the protocol package. Each message says what was tried, why it failed and, if known, what to do.
  */
 
+/**
+ * What is to blame for an error, and so what `forEach` does with `attempts` or `deadLetters` when a handler throws it:
+ *
+ * - `record`: it uses up an attempt. After the last one the record goes to `deadLetters`.
+ * - `transient`, such as a rebalance or an unreachable broker: the record is retried until the error has passed.
+ * - `environment`, such as a missing topic or ACL: after as many of these as `attempts`, `forEach` rejects.
+ * - `fatal`, such as a fenced producer: `forEach` rejects at once.
+ */
+export type Blame = 'record' | 'transient' | 'environment' | 'fatal'
+
+/** The application uses the client in a way that cannot work, whatever the record. To the application it is a RangeError. */
+export class UsageError extends RangeError {
+  readonly blame: Blame = 'fatal'
+}
+
 /** The connection was lost or closed before the response came. The broker may have carried out the request. */
 export class ConnectionClosedError extends Error {
   override name = 'ConnectionClosedError'
+  readonly blame?: Blame = 'transient'
 }
 
 /**
@@ -14,36 +30,43 @@ export class ConnectionClosedError extends Error {
  */
 export class AuthenticationError extends Error {
   override name = 'AuthenticationError'
+  readonly blame?: Blame = 'environment'
 }
 
 /** No response came in time. The broker may have carried out the request. */
 export class RequestTimeoutError extends Error {
   override name = 'RequestTimeoutError'
+  readonly blame?: Blame = 'transient'
 }
 
 /** The broker and this client support no common version of the API, or none that can express the request. */
 export class UnsupportedVersionError extends Error {
   override name = 'UnsupportedVersionError'
+  readonly blame?: Blame = 'environment'
 }
 
 /** The other side does not speak the Kafka protocol, or has answered without a request. The connection was closed. */
 export class BrokenProtocolError extends Error {
   override name = 'BrokenProtocolError'
+  readonly blame?: Blame = 'environment'
 }
 
 /** None of the known addresses answered. `cause` is the last error. */
 export class BrokersUnreachableError extends Error {
   override name = 'BrokersUnreachableError'
+  readonly blame?: Blame = 'transient'
 }
 
 /** Too many requests or sends wait already. The message names the maximum. Await some of them first. */
 export class OverloadError extends Error {
   override name = 'OverloadError'
+  readonly blame?: Blame = 'transient'
 }
 
 /** The record fits into no batch of the configured size. */
 export class RecordTooLargeError extends Error {
   override name = 'RecordTooLargeError'
+  readonly blame?: Blame = 'record'
 }
 
 /**
@@ -52,6 +75,7 @@ export class RecordTooLargeError extends Error {
  */
 export class DeliveryTimeoutError extends Error {
   override name = 'DeliveryTimeoutError'
+  readonly blame?: Blame = 'transient'
 }
 
 /**
@@ -62,16 +86,19 @@ export class DeliveryTimeoutError extends Error {
  */
 export class ProducerFencedError extends Error {
   override name = 'ProducerFencedError'
+  readonly blame?: Blame = 'fatal'
 }
 
 /** A member took longer than processingTimeoutMs before it asked for more records, and has left its group. */
 export class ProcessingTimeoutError extends Error {
   override name = 'ProcessingTimeoutError'
+  readonly blame?: Blame = 'transient'
 }
 
 /** The client, producer or consumer was disposed during the call. */
 export class DisposedError extends Error {
   override name = 'DisposedError'
+  readonly blame?: Blame = 'fatal'
 
   constructor(what: string) {
     super(`Cannot go on: the ${what} was disposed`)
@@ -89,6 +116,7 @@ export class DisposedError extends Error {
  */
 export class SchemaRegistryError extends Error {
   override name = 'SchemaRegistryError'
+  readonly blame?: Blame = 'environment'
   readonly code: 'away' | 'failing' | 'refused' | 'unknown' | 'incompatible' | 'invalid'
 
   constructor(message: string, code: SchemaRegistryError['code'], options?: ErrorOptions) {

@@ -64,13 +64,10 @@ test('closing ends consumers before producers, so that the last handler can stil
   const kafka = new Kafka({ brokers: 'broker:9092', ports: it.ports })
   const producer = await settled(it.time, kafka.producer())
   const consumer = await settled(it.time, kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' }), 1000)
-  const reading = assert.rejects(
-    consumer.forEach(async ({ offset }) => {
-      await it.time.sleep(1000)
-      void producer.send('t', { partition: 0, value: `after ${offset}` })
-    }),
-    DisposedError,
-  )
+  const reading = consumer.forEach(async ({ offset }) => {
+    await it.time.sleep(1000)
+    void producer.send('t', { partition: 0, value: `after ${offset}` })
+  })
   await it.time.run(1500)
   await settled(it.time, kafka.close(), 2000)
   await reading

@@ -72,9 +72,12 @@ export class Tracing<Context = unknown> {
   }
 
   /** A handler for `forEach`: runs the given one within a span that continues the trace of the record. */
-  process<R extends ConsumerRecord>(group: string, handler: (record: R) => unknown): (record: R) => Promise<void> {
+  process<R extends ConsumerRecord, Rest extends unknown[] = []>(
+    group: string,
+    handler: (record: R, ...rest: Rest) => unknown,
+  ): (record: R, ...rest: Rest) => Promise<void> {
     const { context, propagation, SpanKind } = this.#api
-    return async (record) => {
+    return async (record, ...rest) => {
       const { topic, key, headers } = record
       const carrier = Object.fromEntries(headers.map((header) => [header.key, String(header.value)]))
       const attributes = {
@@ -86,7 +89,7 @@ export class Tracing<Context = unknown> {
       const options = { kind: SpanKind.CONSUMER, attributes }
       const parent = propagation.extract(context.active(), carrier)
       await this.#tracer.startActiveSpan(`process ${topic}`, options, parent, async (span) => {
-        await this.#within(span, async () => await handler(record))
+        await this.#within(span, async () => await handler(record, ...rest))
       })
     }
   }

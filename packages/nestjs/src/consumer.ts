@@ -6,6 +6,7 @@
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import { messageOf } from '@ottla/client/consumer/group/dead-letters.ts'
 import type { GroupPartition } from '@ottla/client/consumer/group/membership.ts'
 import type { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import type { ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
@@ -63,6 +64,8 @@ export interface ConsumerSettings {
 const RESTART_MS = 1000
 /** How long to wait for a topic that is being created, in ms. The group finds one that comes later. */
 const TOPIC_TIMEOUT_MS = 2000
+/** How long `listen` waits for partitions, in ms. A server that gets none has to start as well. */
+const READY_WAIT_MS_MAX = 5000
 
 export class KafkajsConsumer {
   readonly events = CONSUMER_EVENTS
@@ -98,7 +101,7 @@ export class KafkajsConsumer {
     return Promise.resolve()
   }
 
-  /** Resolves when the group knows the member. No message that is sent from then on is missed. */
+  /** Resolves when the member has its partitions, or after READY_WAIT_MS_MAX. Either way no message that is sent from then on is missed. */
   async run(options: RunOptions): Promise<void> {
     const { kafka, client } = this.#connected ?? notConnected()
     const topics = await this.#topicNames(kafka, client)
@@ -119,6 +122,11 @@ export class KafkajsConsumer {
     const consumer = await kafka.consumer(joining, { signal })
     this.#consumer = consumer
     this.#running = this.#read(consumer, client, options)
+    const timeout = new AbortController()
+    const timer = client.ports.timers.after(READY_WAIT_MS_MAX, () => timeout.abort())
+    // The reader reports an error of the member.
+    await consumer.ready({ signal: timeout.signal }).catch(() => {})
+    timer.cancel()
   }
 
   /** Finishes the messages in hand, commits them, and leaves the group. */
@@ -207,6 +215,7 @@ export class KafkajsConsumer {
           concurrency: options.partitionsConsumedConcurrently ?? 1,
           signal,
         })
+        return
       } catch (error) {
         if (signal.aborted) return
         const restart = !isFinal(error)
@@ -230,11 +239,11 @@ export class KafkajsConsumer {
     try {
       await eachMessage({ topic, partition, message, heartbeat, pause: pausing })
     } catch (error) {
-      const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+      const reason = error instanceof Error ? (error.stack ?? error.message) : messageOf(error)
       this.#connection.log.error(
         `The handler of ${topic}-${partition} has failed with the message at offset ${offset}: ${reason}`,
       )
-      throw error
+      throw asError(error)
     }
   }
 }
@@ -258,6 +267,13 @@ export async function createdTopic(
     if (error instanceof ProtocolError) return null
     throw error
   }
+}
+
+/** NestJS's exception filter passes on a plain object, such as `{ status, message }`. A dead letter needs a name and a message. */
+function asError(thrown: unknown): unknown {
+  if (thrown instanceof Error || typeof thrown !== 'object') return thrown
+  // The stack of the handler is lost.
+  return Object.assign(new Error(), { name: 'RpcException', stack: '' }, thrown, { message: messageOf(thrown) })
 }
 
 function commitOptions({ autoCommit, autoCommitInterval }: RunOptions): Pick<GroupConsumerOptions, 'autoCommit'> {

@@ -168,3 +168,13 @@ test('options that Ottla cannot obey are refused when the server starts', async 
   const client = { brokers: [broker.bootstrap], ssl: { rejectUnauthorized: false } }
   await assert.rejects(listening('ottla', options('refused', { client }), {}), /rejectUnauthorized/)
 })
+
+test('a new group receives an event that is sent right after listen', async () => {
+  const event = deferred<unknown>()
+  await using _service = await listening('ottla', options('after-listen', { subscribe: {} }), {
+    events: { 'after-listen': (data) => event.resolve(data) },
+  })
+  await using producer = await kafka.producer()
+  await producer.send('after-listen', { value: 'order' })
+  assert.equal(await event.promise, 'order')
+})

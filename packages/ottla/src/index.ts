@@ -10,6 +10,7 @@
  */
 
 export * from '@ottla/client/admin.ts'
+export { blameOf } from '@ottla/client/blame.ts'
 export { AddressError } from '@ottla/client/bootstrap.ts'
 export { type Client, type ClientOptions, openClient } from '@ottla/client/client.ts'
 export type { ClientEvent, ClientFacts, ClientMetrics, EventName } from '@ottla/client/client-events.ts'
@@ -22,6 +23,7 @@ export type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer/fetche
 export type { FetchOptions } from '@ottla/client/consumer/fetcher.ts'
 export type { AssignorName } from '@ottla/client/consumer/group/classic-assignors.ts'
 export type { DeadLetterOptions } from '@ottla/client/consumer/group/dead-letters.ts'
+export type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
 export type { GroupOffsets, NewOffset } from '@ottla/client/consumer/group/offset-requests.ts'
 export { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 export type { ForEachOptions, GroupConsumerOptions, SeekTarget } from '@ottla/client/consumer/group-consumer-options.ts'
@@ -34,6 +36,7 @@ export {
 } from '@ottla/client/consumer/share-consumer.ts'
 export {
   AuthenticationError,
+  type Blame,
   BrokenProtocolError,
   BrokersUnreachableError,
   ConnectionClosedError,

@@ -395,3 +395,15 @@ test('a reader of whole topics also gets the records of partitions that are adde
     assert.deepEqual([value?.partition, value?.offset, `${value?.value}`], [1, 0, 'a'])
   }
 })
+
+test('forEach of a reader without an end resolves when the reader is closed, and a later call rejects', async () => {
+  const { time, read } = await world(log)
+  const { consumer } = await read({ until: Number.POSITIVE_INFINITY })
+  const reading = consumer.forEach(() => {})
+  await time.run(100)
+  await settled(time, Promise.all([consumer[Symbol.asyncDispose](), reading]), 1000)
+  await assert.rejects(
+    consumer.forEach(() => {}),
+    /disposed/,
+  )
+})

@@ -5,6 +5,7 @@
 import { assert } from '@ottla/base/assert.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
+import { DisposedError } from '../errors.ts'
 import { type Isolation, listOffsets, type OffsetSpec } from '../offsets.ts'
 import { checkOptions } from '../option-names.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
@@ -35,6 +36,7 @@ const LOOK_INTERVAL_MS = 5_000
 export class AssignedConsumer {
   readonly #fetcher: Fetcher
   readonly #disposing = new AbortController()
+  readonly #clientDisposed: AbortSignal
   #isIterated = false
 
   /** Looks up where to begin and to stop. Rejects with ProtocolError, RangeError, or if brokers cannot be reached. */
@@ -49,12 +51,13 @@ export class AssignedConsumer {
     const positions = await resolvePositions(client, assignments, { isolation, ...abort })
     const fetcher = new Fetcher(client, settings)
     fetcher.add(positions)
-    const consumer = new AssignedConsumer(fetcher)
+    const consumer = new AssignedConsumer(fetcher, client.connections.disposed)
     if (addedPartitionsOf.length > 0) void consumer.#readAdded(client, addedPartitionsOf, isolation)
     return consumer
   }
 
-  private constructor(fetcher: Fetcher) {
+  private constructor(fetcher: Fetcher, clientDisposed: AbortSignal) {
+    this.#clientDisposed = clientDisposed
     this.#fetcher = fetcher
   }
 
@@ -66,12 +69,13 @@ export class AssignedConsumer {
   }
 
   /**
-   * Calls the handler for each record. Resolves when every partition has reached its `until`. If the handler throws,
+   * Calls the handler for each record. Resolves when every partition has reached its `until`, or for a reader without an end when
+   * it or its client is closed. If the handler throws,
    * the call rejects with that error, and the next reader of this consumer begins with that record. Rejects for other
    * reasons as `batches` does. The signal is checked between two records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    for await (const read of this.#reads(options)) {
+    for await (const read of this.#untilClosed(this.#reads(options))) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
           const waiting = handler(record)
@@ -89,7 +93,7 @@ export class AssignedConsumer {
 
   /** As `forEach`, with whole batches. A batch whose handler throws is delivered again as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    for await (const batch of this.batches(options)) {
+    for await (const batch of this.#untilClosed(this.batches(options))) {
       try {
         await handler(batch)
       } catch (error) {
@@ -140,6 +144,17 @@ export class AssignedConsumer {
     }
   }
 
+  /** Closing is the regular end of a reader without an end. For one with an end, resolving would claim that it has read everything. */
+  async *#untilClosed<T>(items: AsyncGenerator<T, void, void>): AsyncGenerator<T, void, void> {
+    const wasOpen = !this.#disposing.signal.aborted && !this.#clientDisposed.aborted
+    try {
+      yield* items
+    } catch (error) {
+      const isEndless = this.#fetcher.positions.some(({ untilOffset }) => untilOffset === Number.POSITIVE_INFINITY)
+      if (!wasOpen || !isEndless || !(error instanceof DisposedError)) throw error
+    }
+  }
+
   /** Gives the records that a reader leaves to the next one. */
   async *#reads(options: { signal?: AbortSignal }): AsyncGenerator<BatchRead, void, void> {
     for await (const batch of this.#batches(options)) {
@@ -176,7 +191,7 @@ export class AssignedConsumer {
     return added.map(({ partition }) => ({ topic, partition, from: 'beginning' }))
   }
 
-  /** Stops fetching. A current reader gets DisposedError. Idempotent. */
+  /** Stops fetching. A current reader gets DisposedError, except as `forEach` says. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()

@@ -32,10 +32,7 @@ for (const [name, open] of [
     assert.equal(it.committed.get(0), 1)
     it.happened()
     const seen: number[] = []
-    const reading = assert.rejects(
-      consumer.forEach(({ offset }) => void seen.push(offset)),
-      /disposed/,
-    )
+    const reading = consumer.forEach(({ offset }) => void seen.push(offset))
     await it.time.run(5000)
     assert.deepEqual(seen, ALL.slice(1))
     assert.ok(it.happened().includes('assigned 0'))
@@ -56,10 +53,7 @@ test('an error that ends the member is told once, then the next forEach joins ag
   const readNothing = consumer.forEach(() => void assert.fail())
   await assert.rejects(settled(it.time, readNothing, 1000), { error: 'GROUP_AUTHORIZATION_FAILED' })
   const seen: number[] = []
-  const reading = assert.rejects(
-    consumer.forEach(({ offset }) => void seen.push(offset)),
-    { name: 'DisposedError' },
-  )
+  const reading = consumer.forEach(({ offset }) => void seen.push(offset))
   await it.time.run(5000)
   assert.deepEqual(seen, ALL)
   await settled(it.time, consumer.leave(), 1000)
@@ -112,10 +106,7 @@ test('a paused consumer that comes back is still paused', async () => {
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)
   consumer.pause()
-  const reading = assert.rejects(
-    consumer.forEach(() => void assert.fail()),
-    /disposed/,
-  )
+  const reading = consumer.forEach(() => void assert.fail())
   await it.time.run(5000)
   assert.ok(it.happened().includes('assigned 0,1,2'))
   await settled(it.time, consumer.leave(), 1000)

@@ -114,10 +114,7 @@ export class FetchBuffer {
       const dropped = queue.dropNew()
       if (dropped[0] === undefined) continue
       for (const { sizeBytes } of dropped) this.#bytes -= sizeBytes
-      position.fetchAgain(
-        dropped[0],
-        dropped.reduce((count, batch) => count + batch.batchCount, 0),
-      )
+      position.fetchAgain(dropped[0])
     }
   }
 

@@ -155,11 +155,6 @@ export class FetchedBatch {
     return this.#leaderEpoch
   }
 
-  /** How many batches were joined, or 1. @internal */
-  get batchCount(): number {
-    return this.#parts.length
-  }
-
   /** Also counts records that the consumer did not ask for. @internal */
   get recordCount(): number {
     return this.#parts.reduce((count, bytes) => count + batchRecordCount(bytes, 0), 0)

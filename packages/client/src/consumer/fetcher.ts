@@ -132,19 +132,36 @@ export class Fetcher {
   async next(options: { ends: boolean; signal?: AbortSignal }): Promise<FetchedBatch | undefined> {
     for (;;) {
       options.signal?.throwIfAborted()
-      const batch = this.#shift()
+      const batch = this.poll()
       if (batch !== undefined) return batch
-      if (this.#error !== null) throw this.#error
       if (options.ends && this.#positions.every((position) => position.isFinished)) {
         assert(this.#buffer.bytes === 0, 'The reader has released each batch that it got')
         // A program that reads many ranges without disposing the readers would otherwise collect connections.
         this.#disconnect()
         return undefined
       }
-      const changed = this.#changes.wait(options)
-      this.#fetch()
-      await changed
+      await this.changed(options)
     }
+  }
+
+  /** As `next`, but returns undefined instead of waiting. */
+  poll(): FetchedBatch | undefined {
+    const batch = this.#buffer.shift()
+    if (batch !== undefined) this.#fetch()
+    else if (this.#error !== null) throw this.#error
+    return batch
+  }
+
+  /** Fetches, and resolves when `poll` may have another result. */
+  changed(options: { signal?: AbortSignal }): Promise<void> {
+    const changed = this.#changes.wait(options)
+    this.#fetch()
+    return changed
+  }
+
+  /** Whether fetched batches of the partition are waiting, or one is not released. */
+  holds(position: PartitionPosition): boolean {
+    return this.#buffer.holds(position)
   }
 
   /**
@@ -208,12 +225,6 @@ export class Fetcher {
     }
     this.#sessions.clear()
     connections.closeLane(this.#lane)
-  }
-
-  #shift(): FetchedBatch | undefined {
-    const batch = this.#buffer.shift()
-    if (batch !== undefined) this.#fetch()
-    return batch
   }
 
   #wakeReader(): void {

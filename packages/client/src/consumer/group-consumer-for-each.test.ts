@@ -135,7 +135,7 @@ test('forEachBatch: a batch whose handler fails comes again from its first recor
     await assert.rejects(settled(it.time, handle(), 5000), (error) => error === FAILURE)
     await it.time.run(5000)
     assert.equal(it.committed.get(0), committed ?? 3)
-    const reading = assert.rejects(handle(), /disposed/)
+    const reading = handle()
     await it.time.run(2000)
     assert.deepEqual(seen, [[0, 1, 2], [3, 4, 5], committed === null ? [3, 4, 5] : [4, 5]])
     await settled(it.time, it.consumer.leave(), 1000)
@@ -155,7 +155,7 @@ for (const isFailing of [true, false]) {
     const reading = consumer.forEach(async ({ partition, offset }) => {
       if (partition === 0 && offset === 1) await work.promise
     })
-    const ended = assert.rejects(reading, isFailing ? (error) => error === FAILURE : /disposed/)
+    const ended = isFailing ? assert.rejects(reading, (error) => error === FAILURE) : reading
     it.assignedOnce([1], 1)
     await it.time.run(10_000)
     assert.deepEqual(it.happened(), [], 'the handler has a record of it')
@@ -197,10 +197,7 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
   test(`${way}: leave waits for the handler, and commits what it has handled`, async () => {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const work = deferred<void>()
-    const reading = assert.rejects(
-      it.consumer[way](async () => await work.promise),
-      /disposed/,
-    )
+    const reading = it.consumer[way](async () => await work.promise)
     await it.time.run(100)
     const leaving = it.consumer.leave()
     await it.time.run(4000)
@@ -216,7 +213,7 @@ test('forEach: leave does not wait for a handler that hangs, or that leaves by i
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const leave = async (): Promise<void> => await it.consumer.leave()
     const reading = it.consumer.forEach(async () => await (isInside ? leave() : it.time.sleep(60_000)))
-    const ended = assert.rejects(reading, /disposed/)
+    const ended = reading
     await it.time.run(100)
     if (!isInside) await settled(it.time, leave(), 5000)
     await settled(it.time, ended, isInside ? 100 : 60_000)
@@ -238,7 +235,7 @@ for (const [program, workMs, expected] of [
       seen.push(`${batch.partition}:${offsets[0]}-${offsets.at(-1)}`)
       await it.time.sleep(workMs)
     })
-    const ended = assert.rejects(reading, /disposed/)
+    const ended = reading
     await it.time.run(7 * workMs)
     await settled(it.time, consumer.leave(), 1000)
     await ended

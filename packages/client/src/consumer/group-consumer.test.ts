@@ -37,7 +37,7 @@ test('classic: a member joins with the id that it is given, leads, reads from wh
     '2:4',
     '2:5',
   ])
-  const waiting = assert.rejects(records.next(), /disposed/)
+  const waiting = records.next().then(({ done }) => assert.ok(done))
   await settled(it.time, consumer.leave(), 1000)
   await waiting
   assert.deepEqual(it.happened(), ['commit 0@6 1@6 2@6 as 1', 'revoked 0,1,2', 'leave m'])

@@ -2,25 +2,29 @@
  * Owns reading as a member of a group, as programs see it: the calls and loops that deliver records, and commits. The member itself
  * is in group/group-member.ts, what the program works on in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record counts as processed when the program asks for the next one, or commits. `forEach` asks when the handler has
- * ended, and takes a record back if its handler has failed.
+ * A batch or record counts as processed when its handler has returned, when a loop asks for the next one, or when it is committed.
  */
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
-import { startOffsets } from '../offsets.ts'
+import { DisposedError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 import { BatchSize } from './group/batch-size.ts'
-import type { Delivery } from './group/deliveries.ts'
+import type { Delivery } from './group/delivery.ts'
 import { GroupMember, type GroupMemberOptions, PROCESSING_TIMEOUT_MS } from './group/group-member.ts'
 import { groupProtocol } from './group/group-protocol.ts'
+import type { HandlerContext } from './group/handler-call.ts'
+import { Handlers } from './group/handlers.ts'
 import { KeyedHandling } from './group/keyed-handling.ts'
 import type { GroupPartition } from './group/membership.ts'
-import { checkOffsets, type GroupOffsets, type NewOffset } from './group/offset-requests.ts'
-import type { OwnedPartition } from './group/partition-progress.ts'
+import { checkOffsets, type NewOffset } from './group/offset-requests.ts'
+import type { OwnedPartition } from './group/owned-partition.ts'
 import { PartitionsAtStart } from './group/partitions-at-start.ts'
+import type { PendingCommit } from './group/pending-commit.ts'
+import { untilAssigned } from './group/readiness.ts'
 import { Retries } from './group/retries.ts'
+import type { SendOffsets } from './group/transaction-offsets.ts'
 import { Workers } from './group/workers.ts'
 import {
   type ForEachOptions,
@@ -45,7 +49,10 @@ export class GroupConsumer {
   readonly #share: EventLoopShare
   readonly #batchSize: BatchSize
 
-  /** Finds the coordinator and begins to join. Rejects with ProtocolError, or if brokers cannot be reached. */
+  /**
+   * Finds the coordinator and begins to join. The consumer misses no record that is sent after this has resolved: `from: 'end'` is the end at
+   * this moment. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if brokers cannot be reached.
+   */
   static async join(
     client: Client,
     options: GroupConsumerOptions,
@@ -59,7 +66,8 @@ export class GroupConsumer {
     const coordinator = new Coordinator(client, options.group)
     const protocol = await groupProtocol(client, coordinator, { asked: options.protocol ?? 'auto', ...abort })
     const isFromEnd = (options.from ?? 'end') === 'end'
-    const atStart = isFromEnd ? await PartitionsAtStart.ask(client, subscriptionOf(options), abort) : null
+    const asking = { isolation: options.isolation ?? 'read_uncommitted', ...abort }
+    const atStart = isFromEnd ? await PartitionsAtStart.ask(client, subscriptionOf(options), asking) : null
     return new GroupConsumer({ client, coordinator, options, protocol, atStart })
   }
 
@@ -74,7 +82,11 @@ export class GroupConsumer {
 
   /** The partitions that the member reads now, with the first offset that is not processed. */
   get assignment(): readonly (GroupPartition & { readonly offset: number | null })[] {
-    return this.#member.partitions.all.map(({ topic, partition, doneOffset: offset }) => ({ topic, partition, offset }))
+    return this.#member.partitions.all.map(({ topic, partition, progress }) => ({
+      topic,
+      partition,
+      offset: progress.doneOffset,
+    }))
   }
 
   /** Changes when the group has removed the member, and when the consumer joins again after an error. */
@@ -83,13 +95,22 @@ export class GroupConsumer {
   }
 
   /**
+   * Resolves when the member has partitions, and knows where it begins in each. A member that has been in its group for 15 seconds without
+   * getting any is ready too: a group can have more members than partitions. Rejects with the error that ends the member, with
+   * DisposedError, or with the signal's reason.
+   */
+  async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
+    await untilAssigned(this.#member, { ...options, ports: this.#client.ports, needsPositions: true })
+  }
+
+  /**
    * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has
    * ended. If the handler throws, the call rejects with that error, and the record is delivered again: to the next
    * reader of this consumer, or to the next member with the partition. Rejects for other reasons as `batches` does. The
-   * signal is checked between two records.
+   * signal is checked between two records. Resolves when the consumer has left because of `leave` or `kafka.close`.
    *
    * After an error the call can be repeated. If the consumer has left its group meanwhile, the next call joins again. Only
-   * DisposedError, and ProtocolError FENCED_INSTANCE_ID, are final.
+   * ProtocolError FENCED_INSTANCE_ID is final, and DisposedError for a call after `leave`.
    *
    * A handler that takes longer than `processingTimeoutMs` costs the member its place in the group. The call rejects with
    * ProcessingTimeoutError when the handler has ended.
@@ -97,37 +118,23 @@ export class GroupConsumer {
    * With `concurrency`, handlers run for records of several partitions at the same time. The records of a partition are
    * handled one after another. If a handler throws, the call rejects when the others have ended. With `concurrency: { keys }`, only
    * those with one key are. Offsets are committed below the first record that is not processed, so the next member may get some later
-   * ones again. A handler that commits does not count its own record.
+   * ones again.
    *
    * With `attempts`, a record whose handler has thrown is handled again after a pause, and with `deadLetters` it goes to another
-   * topic after the last attempt.
+   * topic after the last attempt. Only errors for which the record is to blame use up attempts: see `Blame`.
    */
-  async forEach(handler: (record: ConsumerRecord) => unknown, options: ForEachOptions = {}): Promise<void> {
-    const keys = keysOf(options)
-    if (keys !== null) return await this.#forEachKey(handler, { options, keys })
-    await this.#process(options, {
-      recordsMax: () => 0,
-      process: async (delivery) => {
-        for (let record = delivery.nextRecord(); record !== null; record = delivery.nextRecord()) {
-          const waiting = handler(record)
-          // Awaiting nothing would cost as much as the record.
-          if (waiting !== undefined) await waiting
-          const turn = this.#share.next()
-          if (turn !== null) await turn
-        }
-      },
-    })
-  }
-
-  async #forEachKey(
-    handler: (record: ConsumerRecord) => unknown,
-    { options, keys }: { options: ForEachOptions; keys: number },
+  async forEach(
+    handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
+    options: ForEachOptions = {},
   ): Promise<void> {
-    const how = { handler, recordsMax: keys, turn: () => this.#share.next() }
+    const keys = keysOf(options)
     await this.#process(options, {
-      // The slowest record of a batch holds up the next batch.
-      recordsMax: () => Math.max(KEYED_BATCH_RECORDS, keys),
-      process: async (delivery) => await new KeyedHandling(delivery, how).run(),
+      // With keys, the slowest record of a batch holds up the next batch.
+      recordsMax: () => (keys === null ? 0 : Math.max(KEYED_BATCH_RECORDS, keys)),
+      process: (delivery, handlers) =>
+        keys === null
+          ? handlers.records(delivery, handler)
+          : new KeyedHandling(delivery, { handlers, handler, recordsMax: keys }).run(),
     })
   }
 
@@ -136,18 +143,18 @@ export class GroupConsumer {
    * or 1 MiB, as long as the program is quick with them. If the handler throws, everything in the batch that is not
    * committed is delivered again.
    */
-  async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: ForEachOptions = {}): Promise<void> {
+  async forEachBatch(
+    handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
+    options: ForEachOptions = {},
+  ): Promise<void> {
     if (keysOf(options) !== null)
       throw new RangeError('Cannot handle batches by key: use forEach for concurrency { keys }')
     await this.#process(options, {
       recordsMax: () => this.#batchSize.recordsMax,
-      process: async (delivery) => {
-        const batch = delivery.wholeBatch()
-        if (batch === null) return
+      process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        await handler(batch)
-        delivery.finish()
-        this.#batchSize.learn(batch.recordCount, this.#nowMs - beganMs)
+        const hasSucceeded = await handlers.batch(delivery, handler)
+        if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
         const turn = this.#share.next()
         if (turn !== null) await turn
       },
@@ -156,8 +163,8 @@ export class GroupConsumer {
 
   /**
    * Gives batches, in order for each partition, across rebalances. Rejects with an error that retries cannot overcome
-   * (the member has left the group then, and the next call joins again), with ProcessingTimeoutError, DisposedError, or the
-   * signal's reason. If the
+   * (the member has left the group then, and the next call joins again), with ProcessingTimeoutError, or the
+   * signal's reason. Ends after `leave` or `kafka.close`; a later loop rejects with DisposedError. If the
    * loop body throws, the batch counts as processed when the program reads on. With `forEachBatch` it would be
    * delivered again.
    */
@@ -165,6 +172,7 @@ export class GroupConsumer {
     for await (const delivery of this.#deliveries(options, () => this.#batchSize.recordsMax)) {
       const batch = delivery.wholeBatch()
       if (batch === null) continue
+      delivery.progress.handOut(delivery.lease, batch.nextOffset)
       const beganMs = this.#nowMs
       yield batch
       delivery.finish()
@@ -191,20 +199,20 @@ export class GroupConsumer {
    */
   async subscribe(topics: readonly string[]): Promise<void> {
     const { client, options, atStart } = this.#joining
-    const { topics: before, pattern, group } = options
+    const { topics: before, pattern, group, isolation = 'read_uncommitted' } = options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
     if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: give the topics as ['NAME', …]")
-    this.#joining = { ...this.#joining, options: { ...options, topics } }
+    this.#joining = { ...this.#joining, options: { ...options, topics: [...topics] } }
     const added = topics.filter((topic) => before?.includes(topic) !== true)
-    if (added.length > 0) await atStart?.learn(client, { topics: added })
+    if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
     // Of calls at the same time, the last one counts.
     this.#member.subscribe(this.#joining.options.topics ?? [])
   }
 
   /** The partitions that are paused. */
   get paused(): readonly GroupPartition[] {
-    const paused = this.#member.partitions.all.filter(({ isPaused }) => isPaused)
+    const paused = this.#member.partitions.all.filter(({ progress }) => progress.isPaused)
     return paused.map(({ topic, partition }) => ({ topic, partition }))
   }
 
@@ -228,56 +236,34 @@ export class GroupConsumer {
   /**
    * Continues to read these partitions, or all that the member has, from there on, and commits that position as usual. In a
    * handler, the record or batch that it has does not count as processed, and does not come again. Can be called in
-   * `onAssigned`. Rejects with RangeError if the member does not have a partition, or for a negative offset.
+   * `onAssigned`. Without `partitions`, a member that has none yet first waits for them, as `ready` does. Rejects with RangeError if the
+   * member does not have a partition, or for a negative offset.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
-    const { partitions: all } = this.#member
-    const some = partitions === undefined ? all.all : this.#owned(partitions, 'seek in')
-    if (typeof to === 'number') {
-      if (!Number.isSafeInteger(to) || to < 0)
-        throw new RangeError(`Cannot seek to offset ${to}: give a whole number from 0 on`)
-      for (const owned of some) all.seek(owned, to)
-      return
-    }
-    const { isolation = 'read_uncommitted' } = this.#joining.options
-    const offsets = await startOffsets(this.#client, some, { at: to, isolation })
-    for (const [index, owned] of some.entries()) all.seek(owned, offsets[index]!)
+    if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
+      throw new RangeError(`Cannot seek to offset ${to}: give a whole number from 0 on`)
+    const member = this.#member
+    if (partitions !== undefined) return await member.partitions.seek(this.#owned(partitions, 'seek in'), to)
+    // The assignment may be waiting for a handler or callback.
+    if (!member.partitions.areAssigned && member.end === null && !member.isCaller)
+      await untilAssigned(member, { ports: this.#client.ports, needsPositions: false })
+    await member.partitions.seek(member.partitions.all, to)
   }
 
   /**
-   * Commits these offsets, or those of everything that was delivered so far, including the current batch or record. With
-   * `concurrency`, a handler commits what is processed and its own batch or record. Rejects with ProtocolError.
-   * UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member. Rejects with RangeError for a
-   * negative offset.
+   * Commits these offsets, or those of everything that is processed. That includes the record or batch that a loop has received. That of a
+   * running handler is included only if the handler itself is the caller, and never with `concurrency: { keys }`; `context.commit()` says
+   * this explicitly. Rejects with ProtocolError. UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member.
+   * Rejects with RangeError for a negative offset.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
-    await this.#member.commit(offsets)
-  }
-
-  /**
-   * Lets a transaction commit these offsets, or those that `commit` would, and resolves with them. Throws RangeError if the
-   * consumer commits by itself. Throws ProtocolError if another member has got a partition. @internal
-   */
-  async commitInTransaction(
-    commit: (group: GroupOffsets) => Promise<void>,
-    given?: readonly NewOffset[],
-  ): Promise<readonly NewOffset[]> {
-    const { group, autoCommit } = this.#joining.options
-    if (autoCommit !== false) {
-      throw new RangeError(`Cannot send offsets of group "${group}" to a transaction: join with autoCommit: false`)
-    }
-    return await this.#member.transactionOffsets.commit(commit, given)
+    await this.#member.commit(offsets?.map((offset) => ({ ...offset })))
   }
 
   /** @internal */
-  committedByTransaction(offsets: readonly NewOffset[]): void {
-    this.#member.partitions.onCommitted(offsets)
-  }
-
-  /** The transaction has failed to commit, but may be committed. @internal */
-  doubtedByTransaction(offsets: readonly NewOffset[]): void {
-    this.#member.partitions.doubt(offsets)
+  async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
+    return await this.#member.transactionOffsets.ofMember(sending)
   }
 
   /**
@@ -315,6 +301,17 @@ export class GroupConsumer {
     })
   }
 
+  /** Whether the application has closed the consumer or its client. */
+  get #isClosed(): boolean {
+    return this.#hasLeft || this.#member.end instanceof DisposedError
+  }
+
+  /** Throws the error that has ended a reader, unless it only says that the application has closed the consumer meanwhile. */
+  async #endReading(error: unknown, { wasClosed }: { wasClosed: boolean }): Promise<void> {
+    if (wasClosed || !this.#isClosed || !(error instanceof DisposedError)) throw error
+    await this.#member.leave()
+  }
+
   get #nowMs(): number {
     return this.#client.ports.clock.monotonicMs()
   }
@@ -322,25 +319,36 @@ export class GroupConsumer {
   /** Processes batches of up to `concurrency` partitions at the same time. */
   async #process(
     options: ForEachOptions,
-    how: { recordsMax: () => number; process: (delivery: Delivery) => Promise<void> },
+    how: { recordsMax: () => number; process: (delivery: Delivery, handlers: Handlers) => Promise<void> },
   ): Promise<void> {
     checkOptions('forEach', options)
     const { signal, concurrency: asked = 1, ...ofRetries } = options
     const concurrency = checkedCount(typeof asked === 'number' ? asked : (asked.partitions ?? 1))
     const retries = new Retries(this.#client, { ...ofRetries, group: this.#joining.options.group })
+    const wasClosed = this.#isClosed
     const member = await this.#present()
     const { deliveries, fetcher } = member
-    deliveries.beginReading({ concurrency, callsHandlers: true })
+    const isKeyed = keysOf(options) !== null
+    const handlers = new Handlers({
+      host: member,
+      isKeyed,
+      callers: deliveries.callers,
+      retries,
+      isAutoCommitted: this.#joining.options.autoCommit !== false,
+      turn: () => this.#share.next(),
+    })
+    deliveries.beginReading({ concurrency, callsHandlers: true, isKeyed })
     const workers = new Workers({
       deliveries,
       concurrency,
       take: async (stop) => await member.take({ recordsMax: how.recordsMax(), signal: stop }),
       isReady: () => fetcher.isReady,
-      process: how.process,
-      retries,
+      process: (delivery) => how.process(delivery, handlers),
     })
     try {
       await workers.run(signal)
+    } catch (error) {
+      await this.#endReading(error, { wasClosed })
     } finally {
       deliveries.endReading()
     }
@@ -351,10 +359,11 @@ export class GroupConsumer {
     { signal = new AbortController().signal }: { signal?: AbortSignal },
     recordsMax: () => number,
   ): AsyncGenerator<Delivery, void, void> {
+    const wasClosed = this.#isClosed
     const member = await this.#present()
     const { deliveries } = member
-    deliveries.beginReading({ concurrency: 1, callsHandlers: false })
-    const interrupt = (): void => deliveries.interrupt()
+    deliveries.beginReading({ concurrency: 1, callsHandlers: false, isKeyed: false })
+    const interrupt = (): void => deliveries.abort()
     signal.addEventListener('abort', interrupt)
     try {
       for (;;) {
@@ -365,6 +374,8 @@ export class GroupConsumer {
           deliveries.end(delivery)
         }
       }
+    } catch (error) {
+      await this.#endReading(error, { wasClosed })
     } finally {
       signal.removeEventListener('abort', interrupt)
       deliveries.endReading()

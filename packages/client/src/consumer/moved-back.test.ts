@@ -91,7 +91,7 @@ test('records are not skipped where the log is cut back a second time before any
   }
   broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const { topicId, partitions } = topics[0]!
-    if (position.batchCount > 0) await time.sleep(maxWaitMs)
+    if (position.highWatermark >= 0) await time.sleep(maxWaitMs)
     const row = { partitionIndex: 0, highWatermark: 9, abortedTransactions: null, ...told(partitions[0]!) }
     return { responses: [{ topicId, partitions: [row] }] }
   })

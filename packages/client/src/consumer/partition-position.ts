@@ -17,6 +17,7 @@ import {
   nextBatchAt,
 } from '@ottla/protocol/records/batch.ts'
 import { readControlRecord } from '@ottla/protocol/records/control.ts'
+import type { Blame } from '../errors.ts'
 import { FetchedBatch } from './fetched-batch.ts'
 
 export interface AbortedTransaction {
@@ -41,6 +42,8 @@ export interface FetchedPart {
 
 /** The broker has sent something that is not a batch, or whose checksum is wrong. */
 export class CorruptBatchError extends Error {
+  readonly blame?: Blame = 'environment'
+
   constructor(where: string, reason: string) {
     super(`Cannot read ${where}: ${reason}; the broker's log or the network is damaged`)
     this.name = 'CorruptBatchError'
@@ -82,8 +85,6 @@ export class PartitionPosition {
   #nearest: { readonly brokerId: number; readonly untilMs: number } | null = null
   /** The partition is not read any more. A response that still comes is dropped. */
   isRemoved = false
-  /** Batches accepted so far, without those that are not shown. */
-  batchCount = 0
 
   constructor(place: { topic: string; partition: number; offset: number; untilOffset: number }) {
     assert(place.offset >= 0, 'A position has an offset before it is used')
@@ -108,7 +109,6 @@ export class PartitionPosition {
     this.offset = offset
     this.lastEpoch = -1
     this.leaderEpoch = -1
-    this.batchCount = 0
   }
 
   /** Continues at an offset that the program has chosen. */
@@ -117,14 +117,12 @@ export class PartitionPosition {
     this.moves++
     this.offset = offset
     this.lastEpoch = -1
-    this.batchCount = 0
   }
 
   /** Batches that were accepted, the given one first, were dropped. They are fetched again. */
-  fetchAgain(first: FetchedBatch, batchCount: number): void {
+  fetchAgain(first: FetchedBatch): void {
     this.offset = first.fromOffset
     this.lastEpoch = first.leaderEpoch
-    this.batchCount -= batchCount
   }
 
   /** The leader of this epoch has nothing new for the partition of this topic. */
@@ -196,7 +194,6 @@ export class PartitionPosition {
     if (aborted.shows(fate)) {
       const place = { topic, topicId, partition, fromOffset, untilOffset, highWatermark }
       batches.push(new FetchedBatch({ ...place, bytes, isAborted: fate === 'aborted', position: this }))
-      this.batchCount++
     }
     this.lastEpoch = batchLeaderEpoch(bytes, 0)
     this.offset = lastOffset + 1

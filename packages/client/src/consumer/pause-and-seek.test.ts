@@ -18,9 +18,8 @@ async function member(options: Partial<GroupConsumerOptions> = {}) {
   const seen: [number[], number[], number[]] = [[], [], []]
   const note = ({ partition, offset }: ConsumerRecord): void => void seen[partition]!.push(offset)
   const end = async (reading: Promise<void>): Promise<void> => {
-    const ended = assert.rejects(reading, /disposed/)
     await settled(it.time, consumer.leave(), 1000)
-    await ended
+    await reading
   }
   return { ...it, consumer, seen, note, end }
 }
@@ -78,7 +77,7 @@ test('the processing time-out rests while everything is paused, and only then', 
       await database.promise
       it.consumer.resume(paused)
     })
-    const outcome = assert.rejects(reading, paused === undefined ? /disposed/ : { name: 'ProcessingTimeoutError' })
+    const outcome = paused === undefined ? reading : assert.rejects(reading, { name: 'ProcessingTimeoutError' })
     await it.time.run(60_000)
     assert.equal(it.happened().includes('leave m'), paused !== undefined)
     database.resolve()

@@ -88,10 +88,7 @@ test('records that a program keeps stay as they are, whichever way it reads', as
     throw new Error('not now')
   })
   await settled(it.time, assert.rejects(failing, /not now/), 1000)
-  const reading = assert.rejects(
-    consumer.forEach((record) => void kept.push(record)),
-    /disposed/,
-  )
+  const reading = consumer.forEach((record) => void kept.push(record))
   await it.time.run(3000)
   await settled(it.time, consumer.leave(), 1000)
   await reading

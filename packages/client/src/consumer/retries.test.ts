@@ -1,7 +1,8 @@
 /** Further attempts at a record whose handler has failed, and dead letters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SchemaRegistryError } from '../errors.ts'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProducerFencedError, SchemaRegistryError } from '../errors.ts'
 import { settled } from '../fake-broker.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
@@ -32,9 +33,8 @@ async function member<World extends Awaited<ReturnType<typeof classicWorld>>>(
     },
   }
   const end = async (reading: Promise<void>): Promise<void> => {
-    const ended = assert.rejects(reading, /disposed/)
     await settled(it.time, consumer.leave(), 5000)
-    await ended
+    await reading
   }
   return { ...it, consumer, seen, letters, producer, end }
 }
@@ -200,4 +200,41 @@ test('a dead letter that fails again has one error, and each place where it was'
   assert.deepEqual(of('kafka_dlt-exception-message'), ['two'])
   assert.deepEqual(of('kafka_dlt-original-topic'), ['orders', 'dead'])
   assert.deepEqual(of('kafka_dlt-original-timestamp-type'), ['LogAppendTime', 'LogAppendTime'])
+})
+
+test('a dead letter has the message of an object that is no Error', () => {
+  const messageOf = (error: unknown) =>
+    deadLetterOf(RECORD, { error, group: 'a', isLogAppendTime: false }).headers!.at(-1)!.value
+  assert.equal(messageOf({ status: 'error', message: 'no such customer' }), 'no such customer')
+  assert.equal(messageOf({ code: 7 }), '{ code: 7 }')
+})
+
+test('a rebalance uses up no attempt, and a fenced producer ends the call without a dead letter', async () => {
+  const it = await member(classicWorld)
+  const attempts: number[] = []
+  const reading = it.consumer.forEach(
+    ({ partition }, { attempt }) => {
+      if (partition !== 0) return
+      throw attempts.push(attempt) < 5 ? new ProtocolError('ILLEGAL_GENERATION') : new ProducerFencedError('fenced')
+    },
+    { attempts: 2, backoff: { firstMs: 10, maxMs: 10 }, deadLetters: { producer: it.producer, topic: 'dead' } },
+  )
+  await assert.rejects(settled(it.time, reading, 2000), ProducerFencedError)
+  assert.deepEqual([attempts, it.letters], [[1, 1, 1, 1, 1], []])
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('a seek ends the pause before the next attempt', async () => {
+  const it = await member(classicWorld)
+  const reading = it.consumer.forEach(
+    ({ partition, offset }) => {
+      if (partition === 0 && offset === 1) throw FAILURE
+    },
+    { attempts: 2, backoff: { firstMs: 1e6, maxMs: 1e6 } },
+  )
+  await it.time.run(100)
+  await it.consumer.seek(2, [{ topic: 't', partition: 0 }])
+  await it.time.run(1000)
+  assert.equal(it.committed.get(0), END)
+  await it.end(reading)
 })

@@ -40,7 +40,7 @@ const ALL = [0, 1, 2, 3, 4, 5]
 test('a slow record holds up its own partition only, and nothing behind it is committed', async () => {
   const it = await member(classicWorld)
   const gate = it.keepAt('1:2')
-  const reading = assert.rejects(it.consumer.forEach(it.handle, { concurrency: 3 }), /disposed/)
+  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(3000)
   assert.deepEqual([0, 1, 2].map(it.offsetsOf), [ALL, [0, 1, 2], ALL])
   assert.deepEqual([...it.committed].sort(), [
@@ -75,7 +75,7 @@ for (const [way, concurrency, most] of [
       running.delete(partition)
       count++
     }
-    const reading = assert.rejects(it.consumer[way](handle, { concurrency }), /disposed/)
+    const reading = it.consumer[way](handle, { concurrency })
     await it.time.run(2000)
     assert.equal(runningMax, most)
     assert.ok(count >= (way === 'forEach' ? 3 * END : 3))
@@ -96,10 +96,7 @@ test('a concurrency that is no whole number from 1 on is refused', async () => {
 test('with keys, later records of a partition are handled beside a slow one, and committed behind it', async () => {
   const it = await member(classicWorld)
   const gate = it.keepAt('1:2')
-  const reading = assert.rejects(
-    it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } }),
-    /disposed/,
-  )
+  const reading = it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } })
   await it.time.run(3000)
   assert.deepEqual([0, 1, 2].map(it.offsetsOf), [ALL, ALL, ALL])
   assert.equal(it.committed.get(1), 2)
@@ -118,7 +115,7 @@ test('with keys, only the record that has failed is handled again', async () => 
       throw FAILURE
   }
   const options = { concurrency: { keys: 10 }, attempts: 3, backoff: { firstMs: 10, maxMs: 10 } }
-  const reading = assert.rejects(it.consumer.forEach(fail, options), /disposed/)
+  const reading = it.consumer.forEach(fail, options)
   await it.time.run(3000)
   assert.deepEqual(it.offsetsOf(0).toSorted(), [0, 1, 1, 1, 2, 3, 4, 5])
   assert.equal(it.committed.get(0), END)
@@ -138,7 +135,7 @@ test('batches are not handled by key', async () => {
 test('a partition that is revoked waits for its own record, and for no other one', async () => {
   const it = await member(nextWorld, { autoCommit: { everyMs: 1e6 } })
   const [own, other] = [it.keepAt('0:1'), it.keepAt('1:1')]
-  const reading = assert.rejects(it.consumer.forEach(it.handle, { concurrency: 3 }), /disposed/)
+  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(100)
   it.assignedOnce([1, 2], 1)
   await it.time.run(5000)
@@ -187,7 +184,7 @@ test('a handler that fails ends the call when the others have ended; only its re
   assert.equal(it.seen.length, before, 'nothing is handled any more')
   gate.resolve()
   await settled(it.time, failed, 100)
-  const again = assert.rejects(it.consumer.forEach(it.handle, { concurrency: 3 }), /disposed/)
+  const again = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(3000)
   assert.deepEqual([0, 1, 2].map(it.offsetsOf), [[0, 1, 2, 3, 3, 4, 5], ALL, ALL])
   await settled(it.time, it.consumer.leave(), 1000)
@@ -231,7 +228,7 @@ test('leave waits for all handlers, and one of them that leaves does not wait fo
       },
       { concurrency: 3 },
     )
-    const ended = assert.rejects(reading, /disposed/)
+    const ended = reading
     await it.time.run(100)
     if (!isInside) leaving = it.consumer.leave()
     await it.time.run(3000)
@@ -246,7 +243,7 @@ test('leave waits for all handlers, and one of them that leaves does not wait fo
 test('batches that wait for a slow handler do not keep the records of other partitions out of a full buffer', async () => {
   const it = await member(classicWorld, { bufferBytesMax: 1 })
   const gate = it.keepAt('0:0')
-  const reading = assert.rejects(it.consumer.forEach(it.handle, { concurrency: 2 }), /disposed/)
+  const reading = it.consumer.forEach(it.handle, { concurrency: 2 })
   await it.time.run(5000)
   assert.deepEqual([0, 1, 2].map(it.offsetsOf), [[0], ALL, ALL])
   gate.resolve()
@@ -259,7 +256,7 @@ test('batches that wait for a slow handler do not keep the records of other part
 test('a group that changes while handlers run gives up each partition behind its last record', async () => {
   const it = await member(classicWorld, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
   const gate = it.keepAt('2:3')
-  const reading = assert.rejects(it.consumer.forEach(it.handle, { concurrency: 3 }), /disposed/)
+  const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(100)
   it.script.assigned = places(2)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'

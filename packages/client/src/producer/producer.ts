@@ -8,7 +8,7 @@
 import { unlessAborted } from '../abort.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
-import { DisposedError, OverloadError } from '../errors.ts'
+import { DisposedError, OverloadError, UsageError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import type { Delivery } from './producer-batch.ts'
@@ -96,7 +96,7 @@ export class Producer {
   }
 
   /**
-   * Resolves when the record is acknowledged as `acks` says. Rejects with ProtocolError, DeliveryTimeoutError,
+   * Resolves when the record is acknowledged as `acks` says. The record and its bytes may be reused as soon as the call returns. Rejects with ProtocolError, DeliveryTimeoutError,
    * RecordTooLargeError, OverloadError, DisposedError, or with RangeError for an impossible partition or timestamp.
    */
   send(topic: string, record: ProducerRecord): Promise<RecordMetadata> {
@@ -142,7 +142,7 @@ export class Producer {
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     this.#closing.signal.throwIfAborted()
     if (this.#transactions !== null) return await this.#transactions.run(act)
-    throw new RangeError('Cannot begin a transaction: give the producer a transactionalId')
+    throw new UsageError('Cannot begin a transaction: give the producer a transactionalId')
   }
 
   /** Resolves when there is room for more records. Calls that wait for their topic's metadata also need room. */
@@ -288,5 +288,5 @@ export class Producer {
 
 function outsideOfTransaction(topic: string): RangeError {
   const advice = 'a producer with a transactionalId sends within producer.transaction(…) only'
-  return new RangeError(`Cannot send to "${topic}" outside of a transaction: ${advice}`)
+  return new UsageError(`Cannot send to "${topic}" outside of a transaction: ${advice}`)
 }

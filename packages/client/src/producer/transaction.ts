@@ -3,8 +3,12 @@
  * succeeded.
  */
 import { Notifier } from '@ottla/base/notifier.ts'
+import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import { checkOffsets, type GroupOffsets, type NewOffset } from '../consumer/group/offset-requests.ts'
+import type { PendingCommit } from '../consumer/group/pending-commit.ts'
+import type { OffsetSource } from '../consumer/group/transaction-offsets.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
+import { UsageError } from '../errors.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import type { Delivery } from './producer-batch.ts'
 import type { ProducerRecord } from './producer-record.ts'
@@ -21,7 +25,7 @@ export class Transaction {
   readonly #host: TransactionHost
   readonly #ended = new Notifier()
   /** The offsets of consumers in this transaction. */
-  readonly #committing: { readonly consumer: GroupConsumer; readonly offsets: readonly NewOffset[] }[] = []
+  readonly #committing: PendingCommit[] = []
   /** Calls without an outcome. */
   #openCount = 0
   /** Records that are still being made. */
@@ -82,14 +86,15 @@ export class Transaction {
   }
 
   /**
-   * Commits the offsets of a group with the transaction. For a consumer, these are the offsets of everything that it
-   * has handed out, including the current batch or record, unless `offsets` is given.
+   * Commits the offsets of a group with the transaction, or `offsets` if they are given. For the context of a handler, this is the offset
+   * after its record or batch. For a consumer, these are the offsets that its `commit` would commit; with `concurrency`, a handler sends only
+   * that of its own partition.
    *
    * The consumer needs `autoCommit: false`, because it would otherwise commit the offsets of aborted transactions;
-   * without it the call rejects with RangeError, as for a negative offset. If the consumer has lost a partition, the call
-   * rejects with ProtocolError. In all these cases the transaction fails.
+   * without it the call rejects with RangeError, as for a negative offset and for `concurrency: { keys }`. If the consumer has lost the
+   * partition, the call rejects with ProtocolError. In all these cases the transaction fails.
    */
-  sendOffsets(from: GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
+  sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return refusedAfterEnd()
     this.#openCount++
     const outcome = this.#commitOffsets(from, offsets)
@@ -114,6 +119,7 @@ export class Transaction {
   abandon(): void {
     this.#isOver = true
     this.#isAbandoned = true
+    for (const pending of this.#committing) pending.aborted()
   }
 
   /** Resolves when the producer has all records. @internal */
@@ -128,7 +134,7 @@ export class Transaction {
 
   /** @internal */
   committed(): void {
-    for (const { consumer, offsets } of this.#committing) consumer.committedByTransaction(offsets)
+    for (const pending of this.#committing) pending.stored()
   }
 
   /**
@@ -136,7 +142,7 @@ export class Transaction {
    * answered. So consumers ask their groups before they deliver the records again. @internal
    */
   doubted(): void {
-    for (const { consumer, offsets } of this.#committing) consumer.doubtedByTransaction(offsets)
+    for (const pending of this.#committing) pending.doubted()
   }
 
   #take<T>(topic: string, records: readonly ProducerRecord[], report: Report<T>): Promise<T> {
@@ -150,16 +156,25 @@ export class Transaction {
     }
   }
 
-  async #commitOffsets(from: GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
+  async #commitOffsets(
+    from: HandlerContext | OffsetSource | GroupOffsets,
+    offsets?: readonly NewOffset[],
+  ): Promise<void> {
     if (this.#failure !== null) throw this.#failure
     const isMember = 'commitInTransaction' in from
-    const commit = async (group: GroupOffsets): Promise<void> => {
+    const send = async (group: GroupOffsets): Promise<void> => {
       checkOffsets(group.offsets, group.group)
+      // The offsets would belong to the next transaction.
+      if (this.#isAbandoned) throw new RangeError('The transaction was aborted before its offsets were sent')
       // Without offsets the coordinator would get nothing, and would know no transaction to commit.
       if (group.offsets.length > 0) await this.#host.commitOffsets(group, { topicsMayGo: isMember })
     }
-    if (!isMember) return await commit(from)
-    this.#committing.push({ consumer: from, offsets: await from.commitInTransaction(commit, offsets) })
+    if (isMember) {
+      const pending = await from.commitInTransaction({ send, given: offsets && copied(offsets) })
+      if (this.#isAbandoned) pending.aborted()
+      else this.#committing.push(pending)
+    } else if ('offsets' in from) await send({ ...from, offsets: copied(from.offsets) })
+    else throw new UsageError("Cannot send offsets: give a handler's context itself, a consumer, or { group, offsets }")
   }
 
   #arrived(): void {
@@ -175,6 +190,11 @@ export class Transaction {
   }
 }
 
+/** The caller may change its list while the request is retried. */
+function copied(offsets: readonly NewOffset[]): NewOffset[] {
+  return offsets.map((offset) => ({ ...offset }))
+}
+
 /** The program need not handle this promise: the transaction itself reports the failure. */
 function refusal(error: unknown): Promise<never> {
   const refused = Promise.reject(error)
@@ -184,7 +204,7 @@ function refusal(error: unknown): Promise<never> {
 
 function refusedAfterEnd(): Promise<never> {
   const text = 'Cannot add to a transaction that has ended: await the call inside of the function'
-  return Promise.reject(new RangeError(text))
+  return Promise.reject(new UsageError(text))
 }
 
 function asError(error: unknown): Error {

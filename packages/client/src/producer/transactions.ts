@@ -4,7 +4,7 @@
  * are in transaction-protocol.ts.
  */
 import { CallScope } from '@ottla/base/call-scope.ts'
-import { DeliveryTimeoutError, OverloadError, ProducerFencedError } from '../errors.ts'
+import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
 import { Transaction, type TransactionHost } from './transaction.ts'
 import type { TransactionProtocol } from './transaction-protocol.ts'
 
@@ -37,7 +37,7 @@ export class Transactions {
 
   async run<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     if (this.#inFunction.isInside) {
-      throw new RangeError(
+      throw new UsageError(
         'Cannot begin a transaction inside of another one of the same producer: use a second producer',
       )
     }

@@ -3,6 +3,7 @@
  * why it failed. Names and encodings are those of Spring's DeadLetterPublishingRecoverer, so that its tools can read them:
  * numbers are big-endian integers, everything else is text.
  */
+import { inspect } from 'node:util'
 import type { ProducerRecord } from '../../producer/producer-record.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 
@@ -44,10 +45,17 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
 
 /** In place of the name of a Java class there is the name of the error. */
 function described(error: unknown): Record<string, string> {
-  if (!(error instanceof Error)) return { fqcn: typeof error, message: String(error) }
+  if (!(error instanceof Error)) return { fqcn: typeof error, message: messageOf(error) }
   const { name, message, stack = '', cause } = error
   const reason = cause instanceof Error ? { 'cause-fqcn': cause.name } : {}
   return { fqcn: name, ...reason, message, stacktrace: stack }
+}
+
+/** For what a handler throws that is no Error, as NestJS does with `{ status, message }`. */
+export function messageOf(thrown: unknown): string {
+  if (typeof thrown !== 'object' || thrown === null) return String(thrown)
+  const { message } = thrown as { readonly message?: unknown }
+  return typeof message === 'string' ? message : inspect(thrown, { breakLength: Number.POSITIVE_INFINITY })
 }
 
 function int32(value: number): Buffer {

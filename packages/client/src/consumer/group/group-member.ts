@@ -17,16 +17,19 @@ import { Fetcher } from '../fetcher.ts'
 import { fetchOptions, type GroupConsumerOptions, subscriptionOf } from '../group-consumer-options.ts'
 import { ClassicMembership } from './classic-membership.ts'
 import { ConsumerMembership } from './consumer-membership.ts'
-import { Deliveries, type Delivery, type TakeOptions } from './deliveries.ts'
+import { Deliveries, type TakeOptions } from './deliveries.ts'
+import type { Delivery } from './delivery.ts'
+import type { CallHost, HandlerCall } from './handler-call.ts'
 import type { GroupPartition, MemberIdentity, Membership, MembershipHost } from './membership.ts'
 import { isPassing, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
+import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
-import type { OwnedPartition } from './partition-progress.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
+import { type CommitKind, PendingCommit } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
 import { RebalanceCallbacks } from './rebalance-callbacks.ts'
-import { TransactionOffsets } from './transaction-offsets.ts'
+import { lostError, type SendOffsets, TransactionOffsets } from './transaction-offsets.ts'
 
 const SESSION_TIMEOUT_MS = 45_000
 const HEARTBEAT_INTERVAL_MS_MAX = 3_000
@@ -43,7 +46,7 @@ export interface GroupMemberOptions {
   readonly atStart: PartitionsAtStart | null
 }
 
-export class GroupMember {
+export class GroupMember implements CallHost {
   readonly fetcher: Fetcher
   readonly partitions: OwnedPartitions
   readonly deliveries: Deliveries
@@ -58,7 +61,7 @@ export class GroupMember {
   readonly #running: Promise<void>
   readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
   #leaving: Promise<void> | null = null
-  #endedBy: Error | null = null
+  #endReason: Error | null = null
   /** Whether a reader has got the error that ended the member. */
   #hasToldError = false
 
@@ -85,18 +88,19 @@ export class GroupMember {
       signal,
     })
     const { fetcher, partitions } = this
-    this.deliveries = new Deliveries({ fetcher, partitions, timers: client.ports.timers, signal })
+    this.deliveries = new Deliveries({ fetcher, partitions, timers: client.ports.timers })
     const { deliveries } = this
+    this.#commits = new OffsetCommits({ client, coordinator, identity })
     this.transactionOffsets = new TransactionOffsets({
       client,
       group: options.group,
+      isAutoCommitted: autoCommit !== false,
       partitions,
       deliveries,
+      commits: this.#commits,
       identity,
       signal,
     })
-    const onStored = (offsets: readonly NewOffset[]): void => partitions.onStored(offsets)
-    this.#commits = new OffsetCommits({ client, coordinator, identity, onStored })
     this.#processing = new ProcessingTimeout(client.ports.timers, {
       timeoutMs,
       works: () => deliveries.works,
@@ -117,10 +121,20 @@ export class GroupMember {
    * program has taken: the two would throw each other out for ever.
    */
   get isReplaceable(): boolean {
-    const error = this.#endedBy
+    const error = this.#endReason
     if (error === null || error instanceof DisposedError) return false
     if (error instanceof ProtocolError && error.error === 'FENCED_INSTANCE_ID') return false
     return this.#hasToldError || error instanceof ProcessingTimeoutError
+  }
+
+  /** Why the member leaves or has left; null while it stays. */
+  get end(): Error | null {
+    return this.#endReason
+  }
+
+  /** Whether the caller is one of the member's handlers or callbacks. */
+  get isCaller(): boolean {
+    return this.#callbacks.isInside || this.deliveries.ofCaller !== null
   }
 
   subscribe(topics: readonly string[]): void {
@@ -140,19 +154,22 @@ export class GroupMember {
     }
   }
 
-  /** Commits these offsets, or those of everything that the program has processed. */
+  /** Commits these offsets, or those of everything that is processed or that a loop has received, and of the caller's own record. */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
-    const { partitions, deliveries } = this
-    if (offsets === undefined)
-      for (const owned of partitions.all) if (deliveries.countsAsProcessed(owned)) owned.doneWithHanded()
-    const committing = offsets ?? partitions.uncommitted()
-    const onStored = partitions.beginCommit()
-    try {
-      await this.#commits.commit(committing, offsets === undefined ? {} : { onStored })
-    } catch (error) {
-      partitions.doubt(committing)
-      throw error
-    }
+    if (offsets !== undefined) return await this.#commitOrDoubt(offsets, 'given')
+    const call = this.deliveries.callOfCaller
+    if (call?.isKeyed === false) call.markProcessed()
+    for (const { progress } of this.partitions.all) progress.confirmHanded()
+    await this.#commitOrDoubt(this.partitions.uncommitted(), 'processed')
+  }
+
+  async commitCall({ delivery: { owned } }: HandlerCall): Promise<void> {
+    if (!this.partitions.has(owned)) throw lostError(this.#options.group, owned)
+    await this.#commitOrDoubt(this.partitions.uncommitted([owned]), 'processed')
+  }
+
+  async sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
+    return await this.transactionOffsets.ofCall(call, sending)
   }
 
   /**
@@ -168,6 +185,22 @@ export class GroupMember {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave()
+  }
+
+  async #commitOrDoubt(offsets: readonly NewOffset[], kind: CommitKind): Promise<void> {
+    const pending = new PendingCommit(this.partitions, { offsets, kind })
+    try {
+      await this.#commits.commit(offsets, { onStored: (some) => pending.stored(some) })
+    } catch (error) {
+      pending.doubted()
+      throw error
+    }
+  }
+
+  async #autoCommit(partitions: readonly OwnedPartition[], signal: AbortSignal): Promise<void> {
+    const offsets = this.partitions.uncommitted(partitions)
+    const pending = new PendingCommit(this.partitions, { offsets, kind: 'processed' })
+    await this.#commits.commit(offsets, { onStored: (some) => pending.stored(some), signal })
   }
 
   #newMembership(coordinator: Coordinator, protocol: 'consumer' | 'classic'): Membership {
@@ -215,7 +248,7 @@ export class GroupMember {
   async #revoke(going: readonly OwnedPartition[]): Promise<void> {
     this.partitions.stop(going)
     await Promise.all(going.map((owned) => owned.released()))
-    const left = going.filter(({ isLost }) => !isLost)
+    const left = going.filter(({ progress }) => !progress.isLost)
     if (left.length === 0) return
     this.#tell('revoked', left)
     if (this.#options.autoCommit !== false) await this.#commitOrSay(left)
@@ -242,14 +275,14 @@ export class GroupMember {
     while (!signal.aborted) {
       await pause(everyMs, { timers: this.#client.ports.timers, signal })
       // Partitions that are being revoked are committed by `#revoke`.
-      if (!signal.aborted) await this.#commitOrSay(this.partitions.all.filter(({ isReadable }) => isReadable))
+      if (!signal.aborted) await this.#commitOrSay(this.partitions.all.filter(({ progress }) => progress.isReadable))
     }
   }
 
   /** If this commit fails, the next member reads the records again. None is skipped. */
   async #commitOrSay(partitions: readonly OwnedPartition[]): Promise<void> {
     try {
-      await this.#commits.commit(this.partitions.uncommitted(partitions), { signal: this.#ending.signal })
+      await this.#autoCommit(partitions, this.#ending.signal)
     } catch (error) {
       if (this.#ending.signal.aborted) return
       this.#client.events.tell({ type: 'commit-failed', group: this.#options.group, error: asError(error) })
@@ -275,25 +308,25 @@ export class GroupMember {
   /** The reader gets the error. `leave` also waits until the member has left the group. */
   async #end(error: Error): Promise<void> {
     const awaited = this.deliveries.handled.filter((delivery) => !delivery.isOverdue)
-    if (this.#leaving === null) {
-      this.#endedBy = error
-      this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
-    }
+    if (this.#leaving === null) this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
     this.#leaving ??= this.#leave(error, awaited)
     await this.#leaving
   }
 
   /** The program first processes the awaited records and batches. */
   async #leave(error: Error, awaited: readonly Delivery[]): Promise<void> {
+    this.#endReason = error
     const going = this.partitions.all
     this.partitions.stop(going)
+    this.partitions.changes.notifyAll()
     this.#processing.stop()
     this.fetcher.fail(error)
     await this.fetcher[Symbol.asyncDispose]()
     if (awaited.length > 0)
       await this.#bounded(async () => void (await Promise.all(awaited.map(({ owned }) => owned.released()))))
     await this.#bounded(async (signal) => {
-      if (this.#options.autoCommit !== false) await this.#commits.commit(this.partitions.uncommitted(going), { signal })
+      if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
+      await this.#commits.underWay
     })
     // The program still works on a record. Other members get it too.
     const late = new Set(awaited.filter(({ hasEnded }) => !hasEnded).map(({ owned }) => owned))

@@ -1,23 +1,19 @@
 /**
  * Owns the calls of a handler for the records of one batch: those with different keys at the same time, those with one key one after
- * another. Records without a key have no order. When a handler fails, the program gets no further records; those that it has are
- * processed, except later ones with the same key.
+ * another. Records without a key have no order. When a handler fails, no further records are claimed; those that are claimed are handled,
+ * except later ones with the same key. After an interrupt no call begins.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { Notifier } from '@ottla/base/notifier.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
-import type { Delivery } from './deliveries.ts'
+import type { Delivery } from './delivery.ts'
+import type { Handler, Handlers } from './handlers.ts'
+import type { FailedCall } from './retries.ts'
 
 export interface KeyedHandlingOptions {
-  readonly handler: (record: ConsumerRecord) => unknown
-  /** How many records the program has at the same time. Some of them may wait for another one with their key. */
+  readonly handlers: Handlers
+  readonly handler: Handler<ConsumerRecord>
+  /** How many records are claimed at the same time. Some of them may wait for another one with their key. */
   readonly recordsMax: number
-  /** Called after each record. Returns a promise if the event loop needs a turn. */
-  readonly turn: () => Promise<void> | null
-}
-
-interface Failure {
-  readonly record: ConsumerRecord
-  readonly error: unknown
 }
 
 export class KeyedHandling {
@@ -26,37 +22,39 @@ export class KeyedHandling {
   readonly #calls = new Set<Promise<void>>()
   /** The last call for each key that has one. */
   readonly #byKey = new Map<string, Promise<void>>()
-  /** Of the record with the lowest offset. */
-  #failure: Failure | null = null
+  readonly #failures: (FailedCall & { readonly record: ConsumerRecord })[] = []
   readonly #failedKeys = new Set<string>()
-  /** Resolved when a call ends. Null if nothing waits for that. */
-  #room: Deferred<void> | null = null
+  readonly #callEnded = new Notifier()
 
   constructor(delivery: Delivery, options: KeyedHandlingOptions) {
     this.#delivery = delivery
     this.#options = options
   }
 
-  /** Resolves when the program has none of the records any more. Rejects with the error of the first one that has failed. */
+  /** Resolves when no handler runs any more. Rejects with an error that ends `forEach`. */
   async run(): Promise<void> {
-    const { turn, recordsMax } = this.#options
-    while (this.#failure === null) {
-      const record = this.#delivery.takeRecord()
-      if (record === null) break
-      this.#begin(record)
-      if (this.#calls.size >= recordsMax) await this.#moreRoom()
-      const next = turn()
-      if (next !== null) await next
+    try {
+      await this.#beginAll()
+    } finally {
+      await Promise.all(this.#calls)
     }
-    await Promise.all(this.#calls)
-    this.#delivery.endOutstanding(this.#failure?.record ?? null)
-    if (this.#failure !== null) throw this.#failure.error
+    const { retries } = this.#options.handlers.options
+    for (const failed of this.#failures.sort((a, b) => a.record.offset - b.record.offset))
+      await retries.comesAgain(failed)
   }
 
-  async #moreRoom(): Promise<void> {
-    this.#room = deferred<void>()
-    await this.#room.promise
-    this.#room = null
+  async #beginAll(): Promise<void> {
+    const { handlers, recordsMax } = this.#options
+    const { progress, lease } = this.#delivery
+    while (this.#failures.length === 0) {
+      const record = this.#delivery.read()
+      if (record === null) return
+      if (!progress.claim(lease, record.offset)) continue
+      this.#begin(record)
+      if (this.#calls.size >= recordsMax) await this.#callEnded.wait()
+      const next = handlers.options.turn()
+      if (next !== null) await next
+    }
   }
 
   #begin(record: ConsumerRecord): void {
@@ -64,7 +62,7 @@ export class KeyedHandling {
     const before = key === undefined ? undefined : this.#byKey.get(key)
     const call = this.#call(record, { key, before }).then(() => {
       this.#calls.delete(call)
-      this.#room?.resolve()
+      if (this.#callEnded.hasWaiters) this.#callEnded.notifyAll()
       if (key !== undefined && this.#byKey.get(key) === call) this.#byKey.delete(key)
     })
     this.#calls.add(call)
@@ -76,13 +74,18 @@ export class KeyedHandling {
     { key, before }: { key: string | undefined; before: Promise<void> | undefined },
   ): Promise<void> {
     if (before !== undefined) await before
-    if ((key !== undefined && this.#failedKeys.has(key)) || !this.#delivery.isWanted) return
+    if ((key !== undefined && this.#failedKeys.has(key)) || !this.#delivery.isOpen) return
+    const { handlers, handler } = this.#options
+    const call = handlers.newCall(this.#delivery, record.offset)
+    const caller = handlers.enter(call)
     try {
-      await this.#options.handler(record)
-      this.#delivery.processed(record)
+      await handler(record, call)
+      call.markProcessed()
     } catch (error) {
       if (key !== undefined) this.#failedKeys.add(key)
-      if (this.#failure === null || record.offset < this.#failure.record.offset) this.#failure = { record, error }
+      this.#failures.push({ call, error, record })
     }
+    call.end()
+    caller.call = null
   }
 }

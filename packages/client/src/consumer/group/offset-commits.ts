@@ -15,13 +15,11 @@ export interface OffsetCommitsOptions {
   readonly client: Client
   readonly coordinator: Coordinator
   readonly identity: () => MemberIdentity
-  /** Called with the offsets that were stored. */
-  readonly onStored: (offsets: readonly NewOffset[]) => void
 }
 
 interface CommitOptions {
-  /** In place of the one that all commits share. */
-  readonly onStored?: OffsetCommitsOptions['onStored']
+  /** Called with the offsets that were stored. */
+  readonly onStored: (offsets: readonly NewOffset[]) => void
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
@@ -59,7 +57,7 @@ export class OffsetCommits {
   }
 
   /** Rejects with ProtocolError, as a lost connection does if it lasts, or with the signal's reason. */
-  async commit(offsets: readonly NewOffset[], options: CommitOptions = {}): Promise<void> {
+  async commit(offsets: readonly NewOffset[], options: CommitOptions): Promise<void> {
     if (offsets.length === 0) return
     const before = this.#turn
     const losses = this.#losses
@@ -89,7 +87,7 @@ export class OffsetCommits {
     options: CommitOptions & { timeoutMs: number },
   ): Promise<{ error: Error | null; isWorthRetrying: boolean; open: readonly NewOffset[] }> {
     const { coordinator, identity } = this.#options
-    const { onStored = this.#options.onStored, ...attempt } = options
+    const { onStored, ...attempt } = options
     const me = identity()
     // Without a generation the coordinator would accept this as an admin's commit if the group has no members.
     if (me.epoch <= 0) return { error: this.#error('UNKNOWN_MEMBER_ID'), isWorthRetrying: false, open: offsets }

@@ -1,19 +1,21 @@
 /**
  * Owns which partitions a member has, and where it begins to read each one: at the group's committed offset, or as `from`
- * says. What the program has processed of a partition is in partition-progress.ts.
+ * says. A single partition is in owned-partition.ts.
  */
 import { assert } from '@ottla/base/assert.ts'
+import { Notifier } from '@ottla/base/notifier.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
-import { type Isolation, listOffsets, type OffsetAnswer } from '../../offsets.ts'
+import { type Isolation, startOffsets } from '../../offsets.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import type { Fetcher } from '../fetcher.ts'
+import type { SeekTarget } from '../group-consumer-options.ts'
 import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchOnce, type NewOffset } from './offset-requests.ts'
-import { OwnedPartition } from './partition-progress.ts'
+import { OwnedPartition } from './owned-partition.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 
 export interface OwnedPartitionsOptions {
@@ -23,7 +25,7 @@ export interface OwnedPartitionsOptions {
   readonly identity: () => MemberIdentity
   readonly isolation: Isolation
   readonly from: 'beginning' | 'end' | 'error'
-  /** If `from` is the end, partitions that were added later are read from their beginning. */
+  /** If `from` is the end: where that was when the consumer joined. */
   readonly atStart: PartitionsAtStart | null
   readonly onError: (error: Error) => void
   readonly signal: AbortSignal
@@ -42,8 +44,8 @@ export class OwnedPartitions {
   leftBehind: GroupPartition | null = null
   /** Partitions that the member gets are paused, too. */
   isPaused = false
-  /** Counts calls of `seek`. */
-  #moves = 0
+  /** Notified when partitions are added, get their positions, or are removed. */
+  readonly changes = new Notifier()
 
   constructor(options: OwnedPartitionsOptions) {
     this.#options = options
@@ -57,55 +59,62 @@ export class OwnedPartitions {
     return this.#byKey.get(partitionKey(place))
   }
 
+  /** False for a partition that was revoked or lost, even if it was assigned again. */
+  has(owned: OwnedPartition): boolean {
+    return this.get(owned) === owned && !owned.progress.isLost
+  }
+
   find(places: readonly GroupPartition[]): OwnedPartition[] {
     return places.map((place) => this.get(place)).filter((owned) => owned !== undefined)
   }
 
   /** The member has the partitions from now on. Nothing is read before `begin`. */
   add(places: readonly GroupPartition[]): OwnedPartition[] {
-    const added = places.map((place) => new OwnedPartition(place))
+    const added = places.map((place) => new OwnedPartition(place, this.#options.fetcher))
     if (this.isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition is assigned once at a time')
       this.#byKey.set(partitionKey(owned), owned)
     }
+    this.changes.notifyAll()
     return added
+  }
+
+  /** Whether the member has partitions that it is not giving up. */
+  get areAssigned(): boolean {
+    return this.#byKey.values().some(({ progress }) => progress.isReadable)
   }
 
   get areAllPaused(): boolean {
     if (this.#byKey.size === 0) return this.isPaused
-    for (const { isPaused } of this.#byKey.values()) if (!isPaused) return false
+    for (const { progress } of this.#byKey.values()) if (!progress.isPaused) return false
     return true
   }
 
   /** Stops to deliver records of these partitions, or of all, also of those that the member gets later. */
   pause(some: readonly OwnedPartition[] | null): void {
     if (some === null) this.isPaused = true
-    for (const owned of some ?? this.all) {
-      owned.pause()
-      if (owned.position !== null) this.#options.fetcher.pause(owned.position)
-    }
+    for (const owned of some ?? this.all) owned.pause()
   }
 
   resume(some: readonly OwnedPartition[] | null): void {
     if (some === null) this.isPaused = false
-    for (const owned of some ?? this.all) {
-      owned.isPaused = false
-      if (owned.position !== null) this.#options.fetcher.resume(owned.position)
-    }
+    for (const owned of some ?? this.all) owned.resume()
   }
 
-  /** Continues to read the partition at this offset, also if it was not known yet where to begin. */
-  seek(owned: OwnedPartition, offset: number): void {
-    if (!owned.isReadable) return
-    const { fetcher } = this.#options
-    this.#moves++
-    if (owned.position === null) {
-      fetcher.add([owned.start(offset, undefined)])
-      return
+  /** Continues to read the partitions at the target. Of calls at the same time, the last one takes effect. */
+  async seek(some: readonly OwnedPartition[], to: SeekTarget): Promise<void> {
+    const { client, isolation } = this.#options
+    const mine = {}
+    for (const owned of some) owned.latestSeek = mine
+    const offsets = typeof to === 'number' ? null : await startOffsets(client, some, { at: to, isolation })
+    for (const [index, asked] of some.entries()) {
+      // The partition may have been revoked and assigned again during the lookup.
+      const owned = this.get(asked)
+      if (asked.latestSeek !== mine || (owned !== asked && owned?.latestSeek !== null)) continue
+      owned.seek(typeof to === 'number' ? to : offsets![index]!)
     }
-    owned.seek(offset)
-    fetcher.moveTo(owned.position, offset)
+    this.changes.notifyAll()
   }
 
   /** Stops to deliver records of the partitions. */
@@ -116,39 +125,22 @@ export class OwnedPartitions {
 
   /** The partitions go to other members. To be called after the last commit. */
   leaveBehind(going: readonly OwnedPartition[]): void {
-    this.leftBehind ??= going.find((owned) => owned.hasUncommittedRecords) ?? null
+    this.leftBehind ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
   remove(gone: readonly OwnedPartition[]): void {
-    for (const owned of gone) if (this.get(owned) === owned) this.#byKey.delete(partitionKey(owned))
+    for (const owned of gone) {
+      if (this.get(owned) !== owned) continue
+      this.#byKey.delete(partitionKey(owned))
+      this.#options.atStart?.advance(owned, owned.progress.doneOffset)
+    }
+    this.changes.notifyAll()
   }
 
-  /** What is to be committed of these partitions. */
+  /** What is to be committed of these partitions. An offset that an open transaction contains is left to that. */
   uncommitted(partitions: readonly OwnedPartition[] = this.all): NewOffset[] {
-    return partitions.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
-  }
-
-  /**
-   * Returns the function to call when a commit of the program is stored. What the program commits counts as processed, unless it
-   * has chosen another offset since.
-   */
-  beginCommit(): (stored: readonly NewOffset[]) => void {
-    const moves = this.#moves
-    return (stored) => (moves === this.#moves ? this.onCommitted(stored) : this.onStored(stored))
-  }
-
-  /** The program, or a transaction, has committed these offsets. */
-  onCommitted(offsets: readonly NewOffset[]): void {
-    for (const offset of offsets) this.get(offset)?.committed(offset)
-  }
-
-  onStored(offsets: readonly NewOffset[]): void {
-    for (const offset of offsets) this.get(offset)?.stored(offset)
-  }
-
-  /** The commit of these offsets has failed, and may be stored all the same. */
-  doubt(offsets: readonly NewOffset[]): void {
-    for (const offset of offsets) this.get(offset)?.doubt(offset)
+    const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0)
+    return free.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
   }
 
   /**
@@ -157,7 +149,7 @@ export class OwnedPartitions {
    */
   async begin(added: readonly OwnedPartition[]): Promise<void> {
     await this.#untilKnown({
-      open: () => added.filter((owned) => owned.isReadable && owned.position === null),
+      open: () => added.filter((owned) => owned.progress.isReadable && owned.position === null),
       lookUp: async (open) => await this.#lookUp(open),
     })
   }
@@ -167,9 +159,10 @@ export class OwnedPartitions {
    * change that, so this waits for its end. Tries until it succeeds or the partition is revoked.
    */
   async resolve(doubted: OwnedPartition): Promise<void> {
+    const { progress } = doubted
     await this.#untilKnown({
-      open: () => (doubted.isReadable && doubted.isInDoubt ? [doubted] : []),
-      lookUp: async (open) => doubted.learn((await this.#committed(open))[0]),
+      open: () => (progress.isReadable && progress.needsLookup ? [doubted] : []),
+      lookUp: async (open) => progress.learn((await this.#committed(open))[0]),
     })
   }
 
@@ -211,43 +204,46 @@ export class OwnedPartitions {
     if (unknown.length > 0) await this.#startByPolicy(unknown)
   }
 
-  #start(some: readonly OwnedPartition[], offsets: ReadonlyMap<string, OffsetAnswer | CommittedOffset>): void {
+  #start(some: readonly OwnedPartition[], offsets: ReadonlyMap<string, { offset: number } | CommittedOffset>): void {
     const positions = some
-      .filter((owned) => owned.isReadable && owned.position === null)
+      .filter((owned) => owned.progress.isReadable && owned.position === null)
       .map((owned) => {
         const row = offsets.get(partitionKey(owned))
         assert(row !== undefined, 'There is an offset for each partition')
         return owned.start(row.offset, 'metadata' in row ? row : undefined)
       })
     this.#options.fetcher.add(positions)
+    this.changes.notifyAll()
   }
 
   /** Asks each leader separately, so that a missing one does not delay the partitions of the others. */
   async #startByPolicy(open: readonly OwnedPartition[]): Promise<void> {
-    const { client, from, isolation, signal, coordinator } = this.#options
+    const { from, coordinator } = this.#options
     if (from === 'error') {
       const where = `"${open[0]!.topic}-${open[0]!.partition}"`
       const text = `Group "${coordinator.key}" has no committed offset of ${where}: commit one, or say where to begin`
       throw new ProtocolError('OFFSET_OUT_OF_RANGE', text)
     }
     const leaders = await this.#leadersOf(open)
-    const starting = [...Map.groupBy(leaders.keys(), (owned) => leaders.get(owned))].map(async ([, some]) => {
-      const queries = some.map((owned) => {
-        const { topic, partition } = owned
-        return { topic, partition, at: this.#isAdded(owned) ? 'beginning' : from }
-      })
-      // `begin` tries again, together with all other partitions that have not begun.
-      const found = await listOffsets(client, queries, { isolation, signal, timeoutMs: 0 })
-      this.#start(some, new Map(found.map((row) => [partitionKey(row), row])))
-    })
+    const byLeader = Map.groupBy(leaders.keys(), (owned) => leaders.get(owned))
+    const starting = Array.from(byLeader.values(), async (some) => await this.#startAtLeader(some))
     const outcomes = await Promise.allSettled(starting)
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
     if (leaders.size < open.length) throw new ProtocolError('LEADER_NOT_AVAILABLE')
   }
 
-  #isAdded(place: GroupPartition): boolean {
-    const { atStart, client } = this.#options
-    return atStart?.wasAddedSince(place, client.metadata.topic(place.topic)?.topicId ?? ZERO_UUID) === true
+  async #startAtLeader(some: readonly OwnedPartition[]): Promise<void> {
+    const { client, atStart, isolation, signal } = this.#options
+    const targetOf = (owned: OwnedPartition): SeekTarget =>
+      atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
+    const found = new Map<string, { offset: number }>()
+    for (const [at, same] of Map.groupBy(some, targetOf)) {
+      // `begin` tries again, together with all other partitions that have not begun.
+      const asking = { isolation, signal, timeoutMs: 0 }
+      const offsets = typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...asking })
+      for (const [index, owned] of same.entries()) found.set(partitionKey(owned), { offset: offsets[index]! })
+    }
+    this.#start(some, found)
   }
 
   /** Partitions without a leader are left out. */

@@ -1,127 +1,137 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { TOPIC_ID } from '../../fake-broker.ts'
-import { Delivery } from './deliveries.ts'
-import { OwnedPartition } from './partition-progress.ts'
+import { PartitionProgress } from './partition-progress.ts'
 
-const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
+const span = (fromOffset: number, nextOffset: number) => ({ fromOffset, nextOffset, leaderEpoch: 8 })
+const UNFINISHED = { isExhausted: false }
 
 /** A partition whose group has committed offset 5, of leader epoch 7. */
-function owned() {
-  const partition = new OwnedPartition({ topic: 't', partition: 0 })
-  const committed = { topic: 't', partition: 0, offset: 5, leaderEpoch: 7, metadata: '' }
-  const position = partition.start(5, committed)
-  position.topicId = TOPIC_ID
-  assert.equal(partition.uncommitted(), null)
-  return { partition, position }
+function started(): PartitionProgress {
+  const progress = new PartitionProgress()
+  progress.startAt({ offset: 5, leaderEpoch: 7 })
+  assert.equal(progress.uncommitted(), null)
+  return progress
 }
 
-test('a commit for a topic that was created again has no leader epoch of the old topic', () => {
-  const { partition, position } = owned()
-  position.beginAnew(OTHER_ID, 0)
-  assert.deepEqual(partition.uncommitted(), {
-    topic: 't',
-    partition: 0,
-    offset: 0,
-    leaderEpoch: -1,
-    topicId: OTHER_ID,
-  })
-})
-
-test('an offset behind a marker is committed with the leader epoch of the marker', () => {
-  const { partition, position } = owned()
-  const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0, baseOffset: 5 }
-  const records = buildEndTransactionBatch(marker)
-  assignOffset(records, 0, 5, 8)
-  const marks = { highWatermark: 6, lastStableOffset: 6, logStartOffset: 0, abortedTransactions: null }
-  assert.deepEqual([...position.take({ records, ...marks })], [[]])
-  assert.deepEqual(partition.uncommitted(), {
-    topic: 't',
-    partition: 0,
-    offset: 6,
-    leaderEpoch: 8,
-    topicId: TOPIC_ID,
-  })
-})
-
-/** The batch with the offsets 2 and 3, as the program gets it. */
-function taken({ partition, position }: ReturnType<typeof owned>): void {
-  position.offset = 2
-  const builder = new BatchBuilder()
-  for (const value of ['a', 'b']) builder.append({ timestampMs: 1, key: null, value })
-  const records = Buffer.from(builder.build())
-  assignOffset(records, 0, 2, 8)
-  const marks = { highWatermark: 4, lastStableOffset: 4, logStartOffset: 0, abortedTransactions: null }
-  const [batch] = [...position.take({ records, ...marks })].flat()
-  partition.hold(new Delivery(partition, batch!))
-  partition.handOut(4, batch!)
+/** The batch has failed, after a commit of its end that had no response. */
+function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
+  const lease = progress.begin(batch)!
+  progress.doubt(batch.nextOffset, progress)
+  assert.equal(progress.end(lease, UNFINISHED), true)
+  assert.equal(progress.needsLookup, true)
 }
 
-test('a transaction with records of a topic that was created again meanwhile commits no offset of the old topic', () => {
-  const it = owned()
-  taken(it)
-  assert.equal(it.partition.uncommittedWithHanded()?.offset, 4)
-  it.position.beginAnew(OTHER_ID, 0)
-  assert.equal(it.partition.uncommittedWithHanded()?.offset, 0)
+test('a lease stays interrupted after a resume, and its rest comes again', () => {
+  const progress = started()
+  const lease = progress.begin(span(5, 9))!
+  progress.pause()
+  progress.resume()
+  assert.equal(lease.state, 'interrupted')
+  progress.processedBelow(lease, 6)
+  assert.equal(progress.end(lease, UNFINISHED), true)
+  assert.equal(progress.begin(span(5, 9))?.fromOffset, 6)
+})
+
+test('nothing that began before a seek moves the offset', () => {
+  const progress = started()
+  const lease = progress.begin(span(5, 9))!
+  const { generation } = progress
+  progress.seek(1)
+  progress.processedBelow(lease, 9)
+  progress.stored({ offset: 9, leaderEpoch: 8 }, { generation, isDeclared: true })
+  assert.equal(progress.end(lease, { isExhausted: true }), false)
+  assert.deepEqual(progress.uncommitted(), { offset: 1, leaderEpoch: -1 })
+})
+
+test('a seek back to the committed offset is committed while a later offset is in flight', () => {
+  const progress = started()
+  progress.group.sending(9)
+  progress.seek(5)
+  assert.equal(progress.uncommitted()?.offset, 5)
+})
+
+test('records that are processed out of order are committed without gaps, and are not claimed again', () => {
+  const progress = started()
+  const first = progress.begin(span(5, 9))!
+  for (const offset of [5, 6, 8]) progress.claim(first, offset)
+  for (const offset of [8, 5]) progress.processed(first, offset)
+  assert.equal(progress.doneOffset, 6)
+  assert.equal(progress.end(first, { isExhausted: true }), true)
+  const second = progress.begin(span(5, 9))!
+  assert.deepEqual([progress.claim(second, 6), progress.claim(second, 8)], [true, false])
+  progress.processed(second, 6)
+  assert.equal(progress.doneOffset, 9)
+})
+
+test('an offset after a marker is committed with the leader epoch of the marker, but not past a leased batch', () => {
+  const progress = started()
+  progress.drained({ offset: 6, leaderEpoch: 8 })
+  assert.deepEqual(progress.uncommitted(), { offset: 6, leaderEpoch: 8 })
+  assert.equal(progress.hasUncommittedRecords, false)
+  progress.begin(span(6, 9))
+  progress.drained({ offset: 9, leaderEpoch: 8 })
+  assert.equal(progress.doneOffset, 6)
+})
+
+test('no offset or leader epoch of a topic is committed after it was recreated', () => {
+  const progress = started()
+  const lease = progress.begin(span(5, 9))!
+  progress.handOut(lease, 9)
+  progress.topicRecreated()
+  assert.equal(progress.uncommittedWithHanded(), null)
+  progress.end(lease, UNFINISHED)
+  progress.drained({ offset: 0, leaderEpoch: -1 })
+  assert.deepEqual(progress.uncommitted(), { offset: 0, leaderEpoch: -1 })
 })
 
 for (const [fate, stored, done] of [
   ['was not stored', 5, 2],
   ['was stored', 4, 4],
 ] as const) {
-  test(`below the committed offset, to which the log was cut back, a commit without an answer ${fate}`, () => {
-    const it = owned()
-    taken(it)
-    const { partition } = it
-    partition.doubt({ offset: 4 })
-    partition.takeBack()
-    partition.release()
-    partition.learn({ topic: 't', partition: 0, offset: stored, leaderEpoch: 7, metadata: '' })
-    assert.equal(partition.doneOffset, done)
+  test(`below the committed offset, after a truncation, a commit without a response ${fate}`, () => {
+    const progress = started()
+    doubted(progress)
+    progress.learn({ offset: stored, leaderEpoch: 7 })
+    assert.equal(progress.doneOffset, done)
   })
 }
 
-test('a regular commit from before the log was cut back does not count for the records that are there now', () => {
-  const it = owned()
-  taken(it)
-  it.partition.stored({ offset: 5 })
-  it.partition.takeBack()
-  assert.equal(it.partition.doneOffset, 2)
+test('an offset from before a seek is not taken for that of a commit without a response', () => {
+  const progress = new PartitionProgress()
+  progress.seek(2)
+  doubted(progress)
+  progress.learn({ offset: 20, leaderEpoch: 7 })
+  assert.equal(progress.doneOffset, 2)
 })
 
-test('a commit without an answer was stored if the group has the same offset with the epoch of the next leader', () => {
-  const it = owned()
-  taken(it)
-  const { partition } = it
-  partition.stored({ offset: 4, leaderEpoch: 7 })
-  partition.doubt({ offset: 4 })
-  partition.takeBack()
-  partition.learn({ topic: 't', partition: 0, offset: 4, leaderEpoch: 8, metadata: '' })
-  assert.equal(partition.doneOffset, 4)
+test('an automatic commit from before a truncation does not count for the records that are there now', () => {
+  const progress = started()
+  progress.begin(span(2, 4))
+  progress.stored({ offset: 5, leaderEpoch: 7 }, { generation: progress.generation, isDeclared: false })
+  assert.equal(progress.doneOffset, 2)
 })
 
-test('a commit without an answer counts as stored also for the first records of a topic that was created again', () => {
-  const it = owned()
-  it.position.beginAnew(OTHER_ID, 0)
-  taken(it)
-  const { partition } = it
-  partition.doubt({ offset: 4 })
-  partition.takeBack()
-  partition.learn({ topic: 't', partition: 0, offset: 4, leaderEpoch: 8, metadata: '' })
-  assert.equal(partition.doneOffset, 4)
+test('a commit without a response was stored if the group has the same offset with the epoch of the next leader', () => {
+  const progress = new PartitionProgress()
+  progress.startAt({ offset: 4, leaderEpoch: 7 })
+  doubted(progress)
+  progress.learn({ offset: 4, leaderEpoch: 8 })
+  assert.equal(progress.doneOffset, 4)
 })
 
-test('the offset of a partition does not go back while the outcome of a transaction with a later one is unknown', () => {
-  const it = owned()
-  taken(it)
-  const { partition } = it
-  partition.doubt({ offset: 4 })
-  partition.takeBack()
-  partition.release()
-  assert.equal(partition.doneOffset, 2)
-  assert.equal(partition.uncommitted(), null, 'another transaction commits the offsets of all partitions')
-  partition.learn({ topic: 't', partition: 0, offset: 5, leaderEpoch: 7, metadata: '' })
-  assert.equal(partition.uncommitted()?.offset, 2, 'it was not stored')
+test('a commit without a response counts as stored also for the first records of a recreated topic', () => {
+  const progress = started()
+  progress.topicRecreated()
+  doubted(progress)
+  progress.learn({ offset: 4, leaderEpoch: 8 })
+  assert.equal(progress.doneOffset, 4)
+})
+
+test('the offset does not go back while the outcome of a transaction with a later one is unknown', () => {
+  const progress = started()
+  doubted(progress)
+  assert.equal(progress.doneOffset, 2)
+  assert.equal(progress.uncommitted(), null, 'another transaction commits the offsets of all partitions')
+  progress.learn({ offset: 5, leaderEpoch: 7 })
+  assert.equal(progress.uncommitted()?.offset, 2, 'it was not stored')
 })

@@ -1,298 +1,270 @@
 /**
- * Owns how far the program is in one partition of its group: which records it has got, which of them it has processed, and
- * what is committed.
+ * Owns the progress of a member in one partition: whether records may be delivered, which of them are processed, and which offset is to
+ * be committed. A pure state machine: no network, no timers, no promises.
+ *
+ * Records are delivered under a lease on one batch. Invariant: a lease only moves from open to interrupted to void, an interrupted one
+ * delivers no further record, and a void one changes no offset. So nothing that began before a seek, pause, revocation or stop can undo it.
  */
 import { assert } from '@ottla/base/assert.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { FetchedBatch } from '../fetched-batch.ts'
-import { PartitionPosition } from '../partition-position.ts'
-import type { Delivery } from './deliveries.ts'
-import type { GroupPartition } from './membership.ts'
-import type { CommittedOffset, NewOffset } from './offset-requests.ts'
+import { GroupOffset, type StoredOffset } from './group-offset.ts'
 
-type StoredOffset = Pick<NewOffset, 'offset' | 'leaderEpoch'>
+/** The offsets of a batch. */
+export interface Span {
+  readonly fromOffset: number
+  readonly nextOffset: number
+  readonly leaderEpoch: number
+}
 
-export class OwnedPartition implements GroupPartition {
-  readonly topic: string
-  readonly partition: number
-  /** Null until it is known where to begin. */
-  position: PartitionPosition | null = null
-  /** The first record that is not processed. Null until it is known where to begin. */
-  doneOffset: number | null = null
-  /** Null if the group has no committed offset. */
-  committedOffset: number | null = null
-  /** False when the partition is being revoked: no more of its records are delivered. */
-  isReadable = true
-  isLost = false
-  /**
-   * A commit of these offsets has failed, and may be stored all the same. The group has to be asked before the program
-   * gets the same records again.
-   */
-  isInDoubt = false
-  /** The program got the next batch of this partition before, and did not finish it. */
-  hasRest = false
-  /** Records of that batch that are processed, although one before them is not. */
-  readonly processedAhead = new Set<number>()
-  isPaused = false
-  /** The leader epoch that the group has with `committedOffset`. */
-  #committedEpoch = -1
-  /** What was committed before that commit. */
-  #committedBefore: { readonly offset: number | null; readonly leaderEpoch: number } = { offset: null, leaderEpoch: -1 }
-  /** The largest offset that such a commit had. Null if there is none. */
-  #doubtedOffset: number | null = null
-  /** The topic id of these offsets. */
-  #topicId: string = ZERO_UUID
-  #handedOffset: number | null = null
-  /** The program has got no record between the committed offset and this one. */
-  #cleanOffset: number | null = null
+/** The right to process one batch. Only PartitionProgress changes it. */
+export class Lease {
+  /** Where the batch begins, without the records that were processed under an earlier lease. */
+  readonly fromOffset: number
+  readonly nextOffset: number
+  readonly leaderEpoch: number
+  state: 'open' | 'interrupted' | 'void' = 'open'
+  /** Records that are processed out of order: the offsets that were claimed, and the index of the first one that is not processed. */
+  readonly claimed: number[] = []
+  firstClaimed = 0
+
+  constructor(fromOffset: number, { nextOffset, leaderEpoch }: Span) {
+    this.fromOffset = fromOffset
+    this.nextOffset = nextOffset
+    this.leaderEpoch = leaderEpoch
+  }
+}
+
+export class PartitionProgress {
+  /** What is known about the group's committed offset. */
+  readonly group = new GroupOffset()
+  #ownership: 'owned' | 'stopped' | 'lost' = 'owned'
+  #isPaused = false
+  #generation = 0
+  #lease: Lease | null = null
+  #doneOffset: number | null = null
   #leaderEpoch = -1
-  /** Counts batches of `position`. */
-  #doneBatches = 0
-  #delivery: Delivery | null = null
-  /** Resolved when the program has no batch of this partition. Null if nothing waits for that. */
-  #released: Deferred<void> | null = null
-  #isRevoked = false
+  /** The end of what a loop has received. It is processed when the loop continues, or commits. */
+  #handed: StoredOffset | null = null
+  /** No record lies between the committed offset and this one. */
+  #cleanOffset: number | null = null
+  #hasRest = false
+  /** Records of the current batch that are processed, although an earlier one is not. */
+  readonly #processedAhead = new Set<number>()
 
-  constructor({ topic, partition }: GroupPartition) {
-    this.topic = topic
-    this.partition = partition
+  /** The first record that is not processed. Null until it is known where to begin. */
+  get doneOffset(): number | null {
+    return this.#doneOffset
   }
 
-  /** Sets where to begin. */
-  start(offset: number, committed: CommittedOffset | undefined): PartitionPosition {
-    const { topic, partition } = this
-    this.position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
-    this.doneOffset = offset
-    this.#cleanOffset = offset
-    this.committedOffset = committed?.offset ?? null
-    this.#leaderEpoch = committed?.leaderEpoch ?? -1
-    this.#committedEpoch = this.#leaderEpoch
-    this.position.lastEpoch = this.#leaderEpoch
-    // If the topic is created again before the first fetch, the fetcher begins anew.
-    this.position.topicId = committed?.topicId ?? ZERO_UUID
-    this.position.isPaused = this.isPaused
-    return this.position
+  /** Changes when earlier offsets lose their meaning: with a seek, and when the topic is recreated. */
+  get generation(): number {
+    return this.#generation
   }
 
-  /**
-   * The program has a batch or record of this partition, until `release`. The batch may begin below the last offset: the log has lost
-   * records, and the fetcher went back. Without the lower offset here, the batch would count as processed when its handler fails. In a
-   * topic that was created again, processing begins here.
-   */
-  hold(delivery: Delivery): void {
-    assert(this.#delivery === null, 'A program has one batch of a partition at a time')
-    this.#delivery = delivery
-    if (!this.hasRest) this.processedAhead.clear()
-    this.hasRest = false
-    const { batch } = delivery
-    if (!this.isOurs(batch)) return
-    if (this.doneOffset !== null && batch.fromOffset >= this.doneOffset) return
-    this.#passHidden(batch.fromOffset)
-    this.#doubtedOffset = null
+  /** False from the beginning of the revocation. */
+  get isReadable(): boolean {
+    return this.#ownership === 'owned'
   }
 
-  release(): void {
-    this.#delivery = null
-    this.#released?.resolve()
-    this.#released = null
+  get isLost(): boolean {
+    return this.#ownership === 'lost'
   }
 
-  /** Resolves when the program has no batch or record of this partition. */
-  async released(): Promise<void> {
-    if (this.#delivery === null) return
-    this.#released ??= deferred<void>()
-    await this.#released.promise
+  get isPaused(): boolean {
+    return this.#isPaused
   }
 
-  /** The program gets no further record of its batch for now. */
-  pause(): void {
-    this.isPaused = true
-    this.#delivery?.interrupt()
+  /** The next batch was delivered before, and was not finished. */
+  get hasRest(): boolean {
+    return this.#hasRest
   }
 
-  /** The program continues at another offset. What it has now does not count as processed, and does not come again. */
-  seek(offset: number): void {
-    this.#delivery?.drop()
-    this.hasRest = false
-    this.#doubtEnds()
-    this.doneOffset = offset
-    this.#handedOffset = null
+  /** The next batch was delivered before, and a failed commit may have covered it. The group has to be asked first. */
+  get needsLookup(): boolean {
+    return this.#hasRest && this.group.isInDoubt
+  }
+
+  /** Whether records were processed, or received by a loop, whose offsets are not committed. */
+  get hasUncommittedRecords(): boolean {
+    return (this.#handed?.offset ?? this.#doneOffset) !== this.#cleanOffset
+  }
+
+  /** Continues at the group's committed offset. */
+  startAt(committed: StoredOffset): void {
+    this.seek(committed.offset)
+    this.#leaderEpoch = committed.leaderEpoch
+    this.group.stored(committed)
+  }
+
+  /** Continues at this offset, or with null wherever the next batch begins. The current batch neither counts nor comes again. */
+  seek(offset: number | null): void {
+    if (this.#lease !== null) this.#lease.state = 'void'
+    this.#generation++
+    this.#doneOffset = offset
     this.#cleanOffset = offset
     this.#leaderEpoch = -1
-    this.#doneBatches = 0
+    this.#handed = null
+    this.#hasRest = false
+    this.group.endDoubt()
   }
 
-  /** No more records of the partition are delivered. The program can finish the one that it has. */
+  /** The offsets of the old topic are dropped: with them, the group would skip records of the new one. */
+  topicRecreated(): void {
+    this.seek(null)
+    this.group.forget()
+  }
+
+  pause(): void {
+    this.#isPaused = true
+    this.interrupt()
+  }
+
+  resume(): void {
+    this.#isPaused = false
+  }
+
+  /** No further record is delivered. Those in progress still count. */
   stop(): void {
-    this.isReadable = false
-    this.#delivery?.interrupt()
+    if (this.#ownership === 'owned') this.#ownership = 'stopped'
+    this.interrupt()
   }
 
-  /** The program has got the records below this offset. */
-  handOut(nextOffset: number, batch: FetchedBatch): void {
-    if (!this.#isCurrent(batch) && !this.isOurs(batch)) return
-    this.#handedOffset = nextOffset
-    this.#leaderEpoch = batch.leaderEpoch
+  /** Another member may have the partition. Nothing is committed any more. */
+  lose(): void {
+    this.#ownership = 'lost'
+    if (this.#lease !== null) this.#lease.state = 'void'
   }
 
-  doneWithHanded(): void {
-    if (this.position !== null && !this.#isCurrent(this.position)) this.isOurs(this.position)
-    this.doneOffset = this.#handedOffset ?? this.doneOffset
-    this.#handedOffset = null
+  /** The current lease delivers no further record. */
+  interrupt(): void {
+    if (this.#lease?.state === 'open') this.#lease.state = 'interrupted'
+  }
+
+  /** Leases the next batch. Returns null if all of it is processed already. */
+  begin(batch: Span): Lease | null {
+    assert(this.#lease === null && this.isReadable && !this.#isPaused, 'Only an idle, readable partition is leased')
+    const isRest = this.#hasRest
+    this.#hasRest = false
+    if (isRest) this.confirmHanded()
+    else this.#processedAhead.clear()
+    const fromOffset = isRest ? Math.max(batch.fromOffset, this.#doneOffset ?? 0) : batch.fromOffset
+    if (fromOffset >= batch.nextOffset) {
+      this.#skipTo(batch.nextOffset)
+      return null
+    }
+    // The log was truncated, or the topic recreated. With the higher offset, a batch that fails would count as processed.
+    if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
+      this.#skipTo(fromOffset)
+      this.group.dropFloor()
+    }
+    this.#lease = new Lease(fromOffset, batch)
+    return this.#lease
+  }
+
+  /** Ends the lease. Returns whether the batch has to be delivered again, from the first record that is not processed. */
+  end(lease: Lease, { isExhausted }: { readonly isExhausted: boolean }): boolean {
+    assert(lease === this.#lease, 'A lease ends once')
+    const isVoid = lease.state === 'void'
+    lease.state = 'void'
+    this.#lease = null
+    if (isVoid) return false
+    if (isExhausted && lease.firstClaimed === lease.claimed.length) {
+      this.confirmHanded()
+      this.#skipTo(lease.nextOffset)
+    } else this.#hasRest = this.isReadable
+    return this.#hasRest
   }
 
   /** All records below this offset are processed. */
-  processedBelow(nextOffset: number, batch: FetchedBatch): void {
-    this.handOut(nextOffset, batch)
-    this.doneWithHanded()
+  processedBelow(lease: Lease, offset: number): void {
+    if (lease.state === 'void') return
+    this.#doneOffset = offset
+    this.#leaderEpoch = lease.leaderEpoch
   }
 
-  /** The program has failed to process what it has got. It is not processed. */
-  takeBack(): void {
-    this.#handedOffset = null
+  /** A loop has received the records below this offset. */
+  handOut(lease: Lease, offset: number): void {
+    if (lease.state !== 'void') this.#handed = { offset, leaderEpoch: lease.leaderEpoch }
   }
 
-  /** The whole batch is processed. */
-  finish(batch: FetchedBatch): void {
-    if (!this.isOurs(batch)) return
-    this.doneWithHanded()
-    this.#passHidden(batch.nextOffset)
-    this.#doneBatches += batch.batchCount
+  /** What a loop has received is processed. */
+  confirmHanded(): void {
+    if (this.#handed === null) return
+    this.#doneOffset = this.#handed.offset
+    this.#leaderEpoch = this.#handed.leaderEpoch
+    this.#handed = null
   }
 
-  /** A program may commit more than it has got. That counts as processed as well. */
-  committed(stored: StoredOffset): void {
-    const { offset } = stored
-    this.stored(stored)
-    if (this.doneOffset !== null && offset > this.doneOffset) this.doneOffset = offset
+  /** Whether this record of the leased batch was processed out of order under an earlier lease. */
+  isProcessedAhead(offset: number): boolean {
+    return this.#processedAhead.size > 0 && this.#processedAhead.has(offset)
   }
 
-  /**
-   * The group has this offset, which `uncommitted` has returned. If it is above the present one, the log was cut back meanwhile, and the
-   * records there are others.
-   */
-  stored({ offset, leaderEpoch = -1 }: StoredOffset): void {
-    this.#doubtEnds()
-    this.committedOffset = offset
-    this.#committedEpoch = leaderEpoch
-    this.#cleanOffset = offset
+  /** The batch's next record may be processed out of order. Returns false if it is processed already. */
+  claim(lease: Lease, offset: number): boolean {
+    lease.claimed.push(offset)
+    if (!this.isProcessedAhead(offset)) return true
+    this.processed(lease, offset)
+    return false
   }
 
-  /** The outcome of a commit of this offset is unknown. */
-  doubt({ offset }: StoredOffset): void {
-    if (!this.isInDoubt) this.#committedBefore = { offset: this.committedOffset, leaderEpoch: this.#committedEpoch }
-    this.isInDoubt = true
-    this.#doubtedOffset = Math.max(offset, this.#doubtedOffset ?? 0)
-    this.committedOffset = null
-  }
-
-  #doubtEnds(): void {
-    this.isInDoubt = false
-    this.#doubtedOffset = null
+  /** A claimed record is processed. */
+  processed(lease: Lease, offset: number): void {
+    if (lease.state === 'void') return
+    this.#processedAhead.add(offset)
+    const { claimed } = lease
+    while (this.#processedAhead.delete(claimed[lease.firstClaimed] ?? -1))
+      this.processedBelow(lease, claimed[lease.firstClaimed++]! + 1)
   }
 
   /**
-   * What the group has committed, after `doubt`; undefined if it has no offset. If it is what was committed before, the commit was not
-   * stored. That offset may be above the records in question, where the log has lost records. The records of the next leader may also end
-   * at the same offset, with another epoch.
+   * Nothing that was fetched is waiting, and the next fetch begins here. What lies between is not shown to consumers, such as transaction
+   * markers, or is no longer in the log.
    */
-  learn(committed: CommittedOffset | undefined): void {
-    this.#doubtEnds()
-    if (committed === undefined) return
-    const { offset, leaderEpoch } = this.#committedBefore
-    const isStored = committed.offset !== offset || committed.leaderEpoch !== leaderEpoch
-    if (isStored && (this.doneOffset === null || committed.offset > this.doneOffset)) return this.committed(committed)
-    this.committedOffset = committed.offset
-    this.#committedEpoch = committed.leaderEpoch
+  drained({ offset, leaderEpoch }: StoredOffset): void {
+    if (this.#lease !== null || !this.isReadable) return
+    this.#skipTo(offset)
+    this.#leaderEpoch = leaderEpoch
   }
 
   /**
-   * Whether the program has got records whose offsets are not committed. Records that it has failed to process do not
-   * count.
+   * The group has stored an offset that was sent in this generation. If the application has declared it processed, it is, even beyond what
+   * was delivered. Otherwise an offset above the present one means that the log was truncated meanwhile.
    */
-  get hasUncommittedRecords(): boolean {
-    return (this.#handedOffset ?? this.doneOffset) !== this.#cleanOffset
+  stored(stored: StoredOffset, sent: { readonly generation: number; readonly isDeclared: boolean }): void {
+    if (sent.generation !== this.#generation) return this.group.forget()
+    this.group.stored(stored)
+    this.#cleanOffset = stored.offset
+    if (sent.isDeclared && this.#doneOffset !== null) this.#doneOffset = Math.max(this.#doneOffset, stored.offset)
   }
 
-  /** As `uncommitted`, but what the program has now counts as processed. */
-  uncommittedWithHanded(): NewOffset | null {
-    if (this.position !== null) this.isOurs(this.position)
-    const offset = this.#handedOffset
-    if (offset === null || this.isLost) return this.uncommitted()
-    return this.#newOffset(offset)
+  /** The commit of an offset that was sent in this generation has failed, and may be stored all the same. */
+  doubt(offset: number, { generation }: { readonly generation: number }): void {
+    if (generation === this.#generation) this.group.doubt(offset)
+    else this.group.forget()
   }
 
-  /** Returns false if the program was already told that the partition is revoked or lost. */
-  revoke(): boolean {
-    if (this.#isRevoked || this.isLost) return false
-    this.#isRevoked = true
-    return true
+  /** The result of the lookup after `doubt`; undefined if the group has no offset. */
+  learn(committed: StoredOffset | undefined): void {
+    if (!this.group.resolve(committed) || committed === undefined) return
+    if (committed.offset > (this.#doneOffset ?? -1))
+      this.stored(committed, { generation: this.#generation, isDeclared: true })
   }
 
-  lose(): void {
-    this.isLost = true
-    this.stop()
-    this.release()
+  /** The offset of what is processed, or null if it need not or must not be committed. */
+  uncommitted(): StoredOffset | null {
+    const offset = this.#doneOffset
+    if (offset === null || this.isLost || !this.group.needs(offset)) return null
+    return { offset, leaderEpoch: this.#leaderEpoch }
   }
 
-  /**
-   * All records below this offset are processed, or are not shown to consumers, such as the markers of transactions.
-   */
-  #passHidden(offset: number): void {
-    if (this.#cleanOffset === this.doneOffset) this.#cleanOffset = offset
-    this.doneOffset = offset
+  /** As `uncommitted`, but includes what a loop has received. */
+  uncommittedWithHanded(): StoredOffset | null {
+    return this.#handed === null || this.isLost ? this.uncommitted() : this.#handed
   }
 
-  /**
-   * The offset to commit, or null if there is none. If all batches are processed, this is the position of the fetcher: it
-   * is also after records that are not shown to consumers, such as the markers of transactions, and where `from` has
-   * continued because the log did not have the last offset any more.
-   *
-   * Null too while the group may have a later offset, of a transaction whose outcome is unknown: it must not go back.
-   */
-  uncommitted(): NewOffset | null {
-    if (this.position === null || this.isLost) return null
-    this.isOurs(this.position)
-    if (this.#doneBatches === this.position.batchCount) {
-      this.#passHidden(this.position.offset)
-      this.#leaderEpoch = this.position.lastEpoch
-    }
-    const { doneOffset: offset } = this
-    if (offset === null || offset === this.committedOffset || offset < (this.#doubtedOffset ?? 0)) return null
-    return this.#newOffset(offset)
-  }
-
-  #newOffset(offset: number): NewOffset {
-    const { topic, partition } = this
-    return { topic, partition, offset, leaderEpoch: this.#leaderEpoch, topicId: this.#topicId }
-  }
-
-  /** As `isOurs`, for each record: false if the topic may have changed. */
-  #isCurrent({ topicId }: { readonly topicId: string }): boolean {
-    return topicId === this.#topicId && this.position?.topicId === topicId
-  }
-
-  /**
-   * Whether the batch belongs to the topic that is read now. If the topic was deleted and created again, the old
-   * offsets are dropped: with them, the group would skip records of the new topic.
-   */
-  isOurs({ topicId }: { readonly topicId: string }): boolean {
-    const { position } = this
-    if (position === null) return false
-    if (this.#topicId === ZERO_UUID) this.#topicId = position.topicId
-    if (this.#topicId !== position.topicId) {
-      this.#topicId = position.topicId
-      this.doneOffset = null
-      this.committedOffset = null
-      this.#committedEpoch = -1
-      this.#handedOffset = null
-      this.#cleanOffset = null
-      this.#leaderEpoch = -1
-      this.#doneBatches = 0
-      this.hasRest = false
-      this.#doubtedOffset = null
-    }
-    return topicId === position.topicId
+  /** Moves over offsets that have no record to process. */
+  #skipTo(offset: number): void {
+    if (this.#cleanOffset === this.#doneOffset) this.#cleanOffset = offset
+    this.#doneOffset = offset
   }
 }

@@ -1,50 +1,104 @@
 /**
- * Owns the list of partitions that existed when a member began to join. A consumer that reads from the end wants all
- * records that are written from then on. For a partition that is added later, these are all of its records, also those
- * from before the group knew it.
+ * Owns where partitions ended when a consumer joined. A consumer that reads from the end gets all records that are written from then on,
+ * however long the group takes to assign their partition. For a partition that is added later, these are all of its records.
  */
 import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { abortOf } from '../../abort.ts'
 import { describeTopics, listTopics } from '../../admin/topics.ts'
 import type { Client } from '../../client.ts'
-import type { GroupPartition, Subscription } from './membership.ts'
+import { type Isolation, listOffsets } from '../../offsets.ts'
+import type { SeekTarget } from '../group-consumer-options.ts'
+import { type GroupPartition, partitionKey, type Subscription } from './membership.ts'
+
+/** How long joining waits for the end offsets, in ms. A partition without a leader must not keep the consumer from the others. */
+const END_OFFSETS_WAIT_MS_MAX = 5_000
 
 interface Known {
   readonly topicId: string
   readonly count: number
+  /** Stands for the end of a partition whose leader did not respond. */
+  readonly time: { readonly timestampMs: number }
+}
+
+interface Asking {
+  readonly isolation?: Isolation
+  readonly signal?: AbortSignal
 }
 
 export class PartitionsAtStart {
   readonly #known = new Map<string, Known>()
+  /** By partition key. */
+  readonly #offsets = new Map<string, number>()
 
-  static async ask(
-    client: Client,
-    subscription: Subscription,
-    abort: { signal?: AbortSignal } = {},
-  ): Promise<PartitionsAtStart> {
+  static async ask(client: Client, subscription: Subscription, options: Asking = {}): Promise<PartitionsAtStart> {
     const atStart = new PartitionsAtStart()
-    await atStart.learn(client, subscription, abort)
+    await atStart.learn(client, subscription, options)
     return atStart
   }
 
-  /** Lists the topics to which the member subscribes now, or all topics if there is a pattern. */
-  async learn(client: Client, subscription: Subscription, abort: { signal?: AbortSignal } = {}): Promise<void> {
+  /** Notes the partitions of the topics to which the member subscribes now, and their end offsets. */
+  async learn(client: Client, subscription: Subscription, options: Asking = {}): Promise<void> {
+    const time = { timestampMs: client.ports.clock.wallMs() }
+    const abort = abortOf(options)
     const topics = await ('topics' in subscription
       ? describeTopics(client, subscription.topics, abort)
       : listTopics(client, abort))
     const existing = topics.filter(({ error }) => error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION')
-    // If a topic cannot be described now, none of its partitions counts as added.
-    const countOf = ({ error, partitions }: (typeof topics)[number]): number =>
-      error === null ? partitions.length : Number.POSITIVE_INFINITY
-    for (const topic of existing) this.#known.set(topic.name, { topicId: topic.topicId, count: countOf(topic) })
+    for (const { name, topicId, error, partitions } of existing) {
+      // If a topic cannot be described now, none of its partitions counts as added.
+      const count = error === null ? partitions.length : Number.POSITIVE_INFINITY
+      this.#known.set(name, { topicId, count, time })
+    }
+    const isSubscribed = matcherOf(subscription)
+    const places = existing
+      .filter(({ name }) => isSubscribed(name))
+      .flatMap(({ name: topic, partitions }) =>
+        partitions.map(({ partition, leader }) => ({ topic, partition, leader })),
+      )
+    await this.#learnEnds(client, places, options)
   }
 
-  /**
-   * Whether the partition was added after the start, or its topic was created after the start. `topicId` is the topic's
-   * current id.
-   */
-  wasAddedSince({ topic, partition }: GroupPartition, topicId: string): boolean {
-    const known = this.#known.get(topic)
-    if (known === undefined || partition >= known.count) return true
-    return known.topicId !== topicId && known.topicId !== ZERO_UUID && topicId !== ZERO_UUID
+  /** Where to begin in a partition without a committed offset. `topicId` is the topic's current id. */
+  startOf(place: GroupPartition, topicId: string): SeekTarget {
+    const known = this.#known.get(place.topic)
+    if (known === undefined || place.partition >= known.count) return 'beginning'
+    if (known.topicId !== topicId && known.topicId !== ZERO_UUID && topicId !== ZERO_UUID) return 'beginning'
+    return this.#offsets.get(partitionKey(place)) ?? known.time
+  }
+
+  /** The member gives up the partition at this offset. If it comes back without a committed offset, reading continues there. */
+  advance(place: GroupPartition, offset: number | null): void {
+    if (offset !== null) this.#offsets.set(partitionKey(place), offset)
+  }
+
+  async #learnEnds(
+    client: Client,
+    places: readonly (GroupPartition & { readonly leader: number })[],
+    options: Asking,
+  ): Promise<void> {
+    for (const place of places) this.#offsets.delete(partitionKey(place))
+    const timeout = new AbortController()
+    const timer = client.ports.timers.after(END_OFFSETS_WAIT_MS_MAX, () => timeout.abort())
+    const signal = options.signal === undefined ? timeout.signal : AbortSignal.any([timeout.signal, options.signal])
+    const asking = Array.from(Map.groupBy(places, ({ leader }) => leader).values(), async (some) => {
+      const queries = some.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
+      const ends = await listOffsets(client, queries, { ...options, signal })
+      for (const end of ends) this.#offsets.set(partitionKey(end), end.offset)
+    })
+    // An error that lasts comes again when the partition is assigned.
+    await Promise.allSettled(asking)
+    timer.cancel()
+    options.signal?.throwIfAborted()
+  }
+}
+
+/** With the consumer protocol the coordinator applies a pattern, in a dialect that JavaScript may reject. Then all topics are asked. */
+function matcherOf(subscription: Subscription): (topic: string) => boolean {
+  if ('topics' in subscription) return () => true
+  try {
+    const pattern = new RegExp(`^(?:${subscription.pattern})$`, 'u')
+    return (topic) => pattern.test(topic)
+  } catch {
+    return () => true
   }
 }

@@ -1,20 +1,40 @@
 /**
  * Owns what happens to a record or batch whose handler has failed: further attempts, with pauses between them, and after the last
- * one the dead-letter topic. During a pause the program does not have the record. So the time does not count as processing time,
- * other partitions are processed, and the partition can be revoked.
+ * one the dead-letter topic. Only an error for which the record is to blame uses up an attempt or makes a dead letter (blame.ts). During a
+ * pause no handler has the record. So the time does not count as processing time, other partitions are processed, and the partition can be
+ * revoked.
  */
+import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import { isLogAppendTime } from '@ottla/protocol/records/batch.ts'
+import { blameOf } from '../../blame.ts'
 import type { Client } from '../../client.ts'
-import { SchemaRegistryError } from '../../errors.ts'
+import type { Blame } from '../../errors.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
+import type { ConsumerRecord } from '../fetched-batch.ts'
 import { type DeadLetterOptions, deadLetterOf } from './dead-letters.ts'
-import type { Delivery } from './deliveries.ts'
-import type { OwnedPartition } from './partition-progress.ts'
+import type { Delivery } from './delivery.ts'
+import type { HandlerCall } from './handler-call.ts'
+import type { PartitionProgress } from './partition-progress.ts'
 
 export interface RetryOptions {
   readonly attempts?: number
   readonly backoff?: Backoff
   readonly deadLetters?: DeadLetterOptions
+}
+
+export interface FailedCall {
+  readonly call: HandlerCall
+  readonly error: unknown
+  /** Null for the handler of a batch. */
+  readonly record: ConsumerRecord | null
+}
+
+type Counts = Record<Exclude<Blame, 'fatal'>, number>
+
+/** The failures of the records that are not processed, by offset. Those of a batch are at its first record. */
+interface Failures {
+  readonly generation: number
+  readonly counts: Map<number, Counts>
 }
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
@@ -23,8 +43,8 @@ export class Retries {
   readonly #client: Client
   readonly #group: string
   readonly #options: RetryOptions
-  /** Failed attempts at the first record that is not processed. */
-  readonly #failures = new WeakMap<OwnedPartition, { readonly offset: number | null; readonly count: number }>()
+  /** Null until a handler fails. */
+  #failures: WeakMap<PartitionProgress, Failures> | null = null
 
   /** Throws RangeError if `attempts` is no number of attempts. */
   constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
@@ -36,47 +56,56 @@ export class Retries {
     this.#options = options
   }
 
+  /** The number of the next attempt at this offset. */
+  attemptAt({ progress, generation }: Delivery, offset: number): number {
+    const failures = this.#failures?.get(progress)
+    return failures?.generation === generation ? 1 + (failures.counts.get(offset)?.record ?? 0) : 1
+  }
+
   /**
-   * Returns whether the delivery ends: the rest of the batch comes again, after a pause. Otherwise the program goes on with the
-   * next record. Throws the error if nothing is left to try.
+   * Returns true if the delivery has to end: what is not processed comes again, after a pause. Returns false if the record has become a
+   * dead letter. Throws the error if it ends `forEach`.
    */
-  async endsWith(error: unknown, delivery: Delivery): Promise<boolean> {
-    const { owned } = delivery
+  async comesAgain(failed: FailedCall): Promise<boolean> {
+    const { call, error } = failed
+    const { delivery } = call
     const { attempts = 1, backoff = BACKOFF, deadLetters } = this.#options
-    owned.takeBack()
-    if (attempts === 1 && deadLetters === undefined) throw error
-    // The program has chosen another offset, and does not want the record any more.
-    if (delivery.isDropped) return true
-    const count = this.#count(owned)
-    // A transaction that has failed may be committed all the same: the group is asked before the record is delivered again. Records
-    // of a lost partition are delivered to another member.
-    const mayBeProcessed = owned.isInDoubt || owned.isLost
-    if (count < attempts || (mayBeProcessed && deadLetters !== undefined)) {
-      delivery.pauseMs = backoffMs(count, { backoff, random: this.#client.ports.random })
+    if (call.wasAborted) return true
+    const blame = blameOf(error)
+    if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
+    // After a seek the record is not wanted any more. That of a lost partition goes to another member.
+    if (delivery.lease.state === 'void') return true
+    const count = ++this.#countsOf(failed)[blame]
+    // A transaction that has failed may be committed all the same: the group is asked before the record is delivered again.
+    const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
+    if (blame === 'transient' || count < attempts || mayBeProcessed) {
+      delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: this.#client.ports.random }))
       return true
     }
-    // Without its schema nobody knows whether the record is bad.
-    if (deadLetters === undefined || error instanceof SchemaRegistryError) throw error
-    await this.#bury(delivery, { error, deadLetters })
-    return delivery.skipFailed()
+    if (blame !== 'record' || deadLetters === undefined) throw error
+    await this.#bury(failed, deadLetters)
+    call.markProcessed()
+    return false
   }
 
-  #count(owned: OwnedPartition): number {
-    const { doneOffset: offset } = owned
-    const last = this.#failures.get(owned)
-    const count = last?.offset === offset ? last.count + 1 : 1
-    this.#failures.set(owned, { offset, count })
-    return count
+  #countsOf({ call, record }: FailedCall): Counts {
+    const { progress, generation, batch } = call.delivery
+    this.#failures ??= new WeakMap()
+    let failures = this.#failures.get(progress)
+    if (failures?.generation !== generation) failures = { generation, counts: new Map() }
+    this.#failures.set(progress, failures)
+    const doneOffset = progress.doneOffset ?? 0
+    for (const offset of failures.counts.keys()) if (offset < doneOffset) failures.counts.delete(offset)
+    const offset = record?.offset ?? Math.max(doneOffset, batch.fromOffset)
+    return getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))
   }
 
-  async #bury(
-    delivery: Delivery,
-    { error, deadLetters: { producer, topic } }: { error: unknown; deadLetters: DeadLetterOptions },
-  ): Promise<void> {
-    const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(delivery.batch.header.attributes) }
-    const stored = delivery.failed.map(async (record) => {
-      const name = typeof topic === 'string' ? topic : topic(record, error)
-      await producer.send(name, deadLetterOf(record, failure))
+  async #bury({ call, error, record }: FailedCall, { producer, topic }: DeadLetterOptions): Promise<void> {
+    const { batch, progress } = call.delivery
+    const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(batch.header.attributes) }
+    const records = record === null ? batch.startingAt(progress.doneOffset ?? 0).records() : [record]
+    const stored = records.map(async (one) => {
+      await producer.send(typeof topic === 'string' ? topic : topic(one, error), deadLetterOf(one, failure))
     })
     await Promise.all(stored)
   }

@@ -1,26 +1,50 @@
 /**
- * Owns the offsets that a transaction commits for a member: those of everything that the program has processed, together with the
- * record or batch that it works on. Refuses them if another member has got one of its partitions.
+ * Owns the offsets that a transaction commits for a member. Invariant: an offset has one writer at a time. So the transaction of a handler
+ * call has the offset of its own partition only, and only a member that works on one partition at a time sends those of all. The offsets are
+ * rejected if another member has got their partition.
  */
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../../client.ts'
+import { UsageError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import type { Deliveries } from './deliveries.ts'
-import { groupError, type MemberIdentity } from './membership.ts'
+import type { HandlerCall } from './handler-call.ts'
+import { type GroupPartition, groupError, type MemberIdentity } from './membership.ts'
+import type { OffsetCommits } from './offset-commits.ts'
 import type { GroupOffsets, NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
+import { PendingCommit } from './pending-commit.ts'
 
 /** Attempts to commit offsets that the group refuses because of the member's generation, or of a deleted topic. */
 const STALE_COMMITS_MAX = 5
 
+/** A call of `transaction.sendOffsets`. */
+export interface SendOffsets {
+  /** Adds the offsets to the transaction. */
+  readonly send: (group: GroupOffsets) => Promise<void>
+  /** The application's own choice. */
+  readonly given: readonly NewOffset[] | undefined
+}
+
+/** A consumer, or the context of a handler. */
+export interface OffsetSource {
+  /** Resolves when the offsets are in the transaction, which then reports its outcome. */
+  commitInTransaction(sending: SendOffsets): Promise<PendingCommit>
+}
+
 export interface TransactionOffsetsOptions {
   readonly client: Client
   readonly group: string
+  readonly isAutoCommitted: boolean
   readonly partitions: OwnedPartitions
   readonly deliveries: Deliveries
+  readonly commits: OffsetCommits
   readonly identity: () => MemberIdentity
   readonly signal: AbortSignal
 }
+
+/** Returns the offsets for one attempt. Throws ProtocolError if the member has lost their partition. */
+type Choose = (attempt: { readonly hasAllTopics: boolean }) => readonly (NewOffset | null)[]
 
 export class TransactionOffsets {
   readonly #options: TransactionOffsetsOptions
@@ -29,33 +53,65 @@ export class TransactionOffsets {
     this.#options = options
   }
 
+  /** The offset of the call's record or batch. */
+  async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
+    const { owned } = call.delivery
+    this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
+    return await this.#commit(sending, () => {
+      if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
+      return [call.offset]
+    })
+  }
+
+  /** The offsets of everything that is processed or that a loop has received, and of the caller's own record or batch. */
+  async ofMember(sending: SendOffsets): Promise<PendingCommit> {
+    const { partitions, deliveries } = this.#options
+    const { callOfCaller: call, reader } = deliveries
+    if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
+    this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
+    return await this.#commit(sending, ({ hasAllTopics }) => {
+      const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? partitions.leftBehind
+      partitions.leftBehind = null
+      if (gone !== null) throw this.#lost(gone)
+      return partitions.all.map((owned) => {
+        if (owned === call?.delivery.owned) return call.offset
+        return hasAllTopics || owned.progress.hasUncommittedRecords ? owned.uncommitted({ withHanded: true }) : null
+      })
+    })
+  }
+
+  #checkUsage({ isKeyed, given }: SendOffsets & { isKeyed: boolean }): void {
+    const { group, isAutoCommitted } = this.#options
+    const what = `Cannot send offsets of group "${group}" to a transaction`
+    if (isAutoCommitted) throw new UsageError(`${what}: join with autoCommit: false`)
+    if (!isKeyed || given !== undefined) return
+    const reason = 'with concurrency { keys } records end out of order, which one offset cannot express'
+    throw new UsageError(`${what}: ${reason}; give concurrency a number of partitions`)
+  }
+
   /**
-   * Lets the transaction commit the given offsets, or those of everything that was delivered so far, and resolves with them.
-   * Throws ProtocolError if another member has got a partition, because it reads the same records again.
-   *
    * After a rebalance the group may know the member's new generation or epoch a moment before the member does. So a refused
    * commit is tried again with the new one, if the member still has its partitions. If a topic was deleted, its partitions
    * without processed records must not hold up the others.
    */
-  async commit(
-    commit: (group: GroupOffsets) => Promise<void>,
-    given?: readonly NewOffset[],
-  ): Promise<readonly NewOffset[]> {
-    const { client, group, partitions, deliveries, signal } = this.#options
+  async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {
+    const { client, group, partitions, commits, identity, signal } = this.#options
     const { backoff, ports } = client
     let hasAllTopics = true
     for (let failures = 1; ; failures++) {
-      const { memberId, epoch: generation, groupInstanceId } = this.#checkedIdentity()
-      // Read anew each time: another member may have a partition by now, and may have committed later offsets.
-      const due = partitions.all.filter((owned) => hasAllTopics || owned.hasUncommittedRecords)
-      const delivered = due.map((owned) =>
-        deliveries.countsAsProcessed(owned) ? owned.uncommittedWithHanded() : owned.uncommitted(),
-      )
-      const offsets = given ?? delivered.filter((offset) => offset !== null)
+      // Chosen each time: another member may have a partition by now, and may have committed later offsets.
+      const chosen = choose({ hasAllTopics })
+      const { memberId, epoch: generation, groupInstanceId } = identity()
+      if (generation <= 0) throw this.#lost(null)
+      const offsets = given ?? chosen.filter((offset) => offset !== null)
+      const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
-        await commit({ group, memberId, generation, groupInstanceId, offsets })
-        return offsets
+        // A commit that arrived later would replace the offsets of the transaction.
+        await commits.underWay
+        await send({ group, memberId, generation, groupInstanceId, offsets })
+        return pending
       } catch (error) {
+        pending.aborted()
         const reason = error instanceof ProtocolError ? error.error : null
         if (reason === 'UNKNOWN_TOPIC_OR_PARTITION' || reason === 'UNKNOWN_TOPIC_ID') hasAllTopics = false
         else if (reason !== 'ILLEGAL_GENERATION' && reason !== 'STALE_MEMBER_EPOCH') throw error
@@ -65,14 +121,13 @@ export class TransactionOffsets {
     }
   }
 
-  /** Throws if the member has lost a partition with records that the program got and did not commit. */
-  #checkedIdentity(): MemberIdentity {
-    const { partitions, deliveries, identity, group } = this.#options
-    const gone = deliveries.partitions.find((owned) => partitions.get(owned) !== owned) ?? partitions.leftBehind
-    partitions.leftBehind = null
-    const me = identity()
-    if (gone === null && me.epoch > 0) return me
-    const where = gone === null ? 'its partitions' : `"${gone.topic}-${gone.partition}"`
-    throw groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)
+  #lost(place: GroupPartition | null): ProtocolError {
+    return lostError(this.#options.group, place)
   }
+}
+
+/** For a commit of a partition that the member no longer has. Null stands for all. */
+export function lostError(group: string, place: GroupPartition | null): ProtocolError {
+  const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
+  return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)
 }

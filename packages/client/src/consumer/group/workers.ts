@@ -6,8 +6,8 @@
  * `concurrency` costs nothing while there is little to do.
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Deliveries, Delivery, Worker } from './deliveries.ts'
-import type { Retries } from './retries.ts'
+import type { Deliveries } from './deliveries.ts'
+import type { Delivery } from './delivery.ts'
 
 export interface WorkersOptions {
   readonly deliveries: Deliveries
@@ -17,7 +17,6 @@ export interface WorkersOptions {
   /** Whether `take` need not wait. */
   readonly isReady: () => boolean
   readonly process: (delivery: Delivery) => Promise<void>
-  readonly retries: Retries
 }
 
 export class Workers {
@@ -50,24 +49,21 @@ export class Workers {
   #stop(error: unknown): void {
     if (this.#failure !== null) return
     this.#failure = { error }
-    this.#options.deliveries.interrupt()
+    this.#options.deliveries.abort()
     this.#stopping.abort(error)
   }
 
   #start(): void {
     this.#runningCount++
-    const worker: Worker = { delivery: null }
-    void this.#options.deliveries.workers.run(async () => await this.#work(worker), worker)
+    void this.#work()
   }
 
-  async #work(worker: Worker): Promise<void> {
+  async #work(): Promise<void> {
     try {
       while (this.#failure === null && (this.#waitingCount === 0 || this.#options.isReady())) {
         const delivery = await this.#take()
         if (this.#waitingCount === 0 && this.#runningCount < this.#options.concurrency) this.#start()
-        worker.delivery = delivery
         await this.#process(delivery)
-        worker.delivery = null
       }
     } catch (error) {
       this.#stop(error)
@@ -79,26 +75,19 @@ export class Workers {
   async #take(): Promise<Delivery> {
     this.#waitingCount++
     try {
-      const delivery = await this.#options.take(this.#stopping.signal)
-      // The workers were stopped in the same moment. The batch is put back.
-      if (this.#failure !== null) delivery.interrupt()
-      return delivery
+      return await this.#options.take(this.#stopping.signal)
     } finally {
       this.#waitingCount--
     }
   }
 
   async #process(delivery: Delivery): Promise<void> {
-    const { process, retries, deliveries } = this.#options
+    const { process, deliveries } = this.#options
     try {
-      for (let hasEnded = false; !hasEnded; ) {
-        try {
-          await process(delivery)
-          hasEnded = true
-        } catch (error) {
-          hasEnded = await retries.endsWith(error, delivery)
-        }
-      }
+      await process(delivery)
+    } catch (error) {
+      // Before the batch is put back, or a waiting worker would take it.
+      this.#stop(error)
     } finally {
       deliveries.end(delivery)
     }

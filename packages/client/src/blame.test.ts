@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { blameOf } from './blame.ts'
+import * as errors from './errors.ts'
+
+test('each error of the client says what is to blame, and only one blames the record', () => {
+  const ofRecord = Object.entries(errors).filter(([, Class]) => blameOf(Reflect.construct(Class, ['why'])) === 'record')
+  assert.deepEqual(
+    ofRecord.map(([name]) => name),
+    ['RecordTooLargeError'],
+  )
+})
+
+test("a broker's error blames the record only if it is about the record", () => {
+  const names = [
+    'MESSAGE_TOO_LARGE',
+    'ILLEGAL_GENERATION',
+    'NOT_ENOUGH_REPLICAS',
+    'TOPIC_AUTHORIZATION_FAILED',
+  ] as const
+  assert.deepEqual(
+    names.map((name) => blameOf(new ProtocolError(name))),
+    ['record', 'transient', 'transient', 'environment'],
+  )
+})
+
+test("an application's error takes the blame of its cause, unless it has its own", () => {
+  const cause = new errors.ProducerFencedError('fenced')
+  assert.equal(blameOf(new Error('cannot bill', { cause: new AggregateError([cause]) })), 'fatal')
+  assert.equal(blameOf(Object.assign(new Error('cannot bill', { cause }), { blame: 'transient' })), 'transient')
+  const cycle = new Error('cycle')
+  cycle.cause = cycle
+  for (const other of [cycle, null, 'text', { blame: 'the weather' }]) assert.equal(blameOf(other), 'record')
+})

@@ -1,0 +1,47 @@
+/** Owns the answer to the question whether a record is to blame for the error that its handler has thrown. */
+import { NetworkError } from '@ottla/base/network/network.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { MissingModuleError } from '@ottla/protocol/records/lazy-module.ts'
+import type { Blame } from './errors.ts'
+
+/** How many errors of a chain of causes are examined. The chain may be a cycle. */
+const CAUSES_MAX = 16
+
+const BLAMES: readonly unknown[] = ['record', 'transient', 'environment', 'fatal'] satisfies Blame[]
+
+/** Kafka's other errors are transient if they are retriable. Otherwise the environment is to blame. */
+const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
+  MESSAGE_TOO_LARGE: 'record',
+  RECORD_LIST_TOO_LARGE: 'record',
+  INVALID_RECORD: 'record',
+  INVALID_TIMESTAMP: 'record',
+  INVALID_TOPIC_EXCEPTION: 'record',
+  ILLEGAL_GENERATION: 'transient',
+  UNKNOWN_MEMBER_ID: 'transient',
+  REBALANCE_IN_PROGRESS: 'transient',
+  STALE_MEMBER_EPOCH: 'transient',
+  FENCED_MEMBER_EPOCH: 'transient',
+  GROUP_ID_NOT_FOUND: 'transient',
+  TRANSACTION_ABORTABLE: 'transient',
+  UNKNOWN_TOPIC_OR_PARTITION: 'environment',
+  UNKNOWN_TOPIC_ID: 'environment',
+  FENCED_INSTANCE_ID: 'fatal',
+  PRODUCER_FENCED: 'fatal',
+}
+
+/**
+ * What is to blame for an error: its property `blame`, or for a ProtocolError what Kafka's error code means. An error without either takes
+ * the blame of its `cause`, or of the first of its `errors`. For all others it is `record`.
+ */
+export function blameOf(error: unknown): Blame {
+  let next = error
+  for (let count = 0; count < CAUSES_MAX && typeof next === 'object' && next !== null; count++) {
+    const { blame, cause } = next as { readonly blame?: unknown; readonly cause?: unknown }
+    if (BLAMES.includes(blame)) return blame as Blame
+    if (next instanceof ProtocolError) return OF_PROTOCOL[next.error] ?? (next.retriable ? 'transient' : 'environment')
+    if (next instanceof NetworkError) return 'transient'
+    if (next instanceof MissingModuleError) return 'environment'
+    next = cause ?? (next instanceof AggregateError ? next.errors[0] : undefined)
+  }
+  return 'record'
+}

@@ -1,0 +1,104 @@
+/** Owns the records of one leased batch while the application works on them. What counts as processed is up to partition-progress.ts. */
+import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
+import type { SingleRecords } from '../single-records.ts'
+import type { OwnedPartition } from './owned-partition.ts'
+import type { Lease, PartitionProgress } from './partition-progress.ts'
+import { Work } from './processing-timeout.ts'
+
+export class Delivery extends Work {
+  readonly owned: OwnedPartition
+  readonly progress: PartitionProgress
+  readonly lease: Lease
+  readonly batch: FetchedBatch
+  /** Of the progress when the delivery began. */
+  readonly generation: number
+  #records: SingleRecords | null = null
+  /** The application may have views of the batch. */
+  #isShown = false
+  #isExhausted = false
+  #abortReason: Error | null = null
+  /** Of the running handler calls that have asked for their signal. */
+  #controllers: Set<AbortController> | null = null
+  hasEnded = false
+  /** The rest of the batch comes again after this time, in ms. */
+  pauseMs = 0
+
+  constructor(owned: OwnedPartition, { lease, batch }: { lease: Lease; batch: FetchedBatch }) {
+    super()
+    this.owned = owned
+    this.progress = owned.progress
+    this.generation = this.progress.generation
+    this.lease = lease
+    this.batch = batch
+  }
+
+  /** Whether a handler may begin with another record. Once false, it stays so. */
+  get isOpen(): boolean {
+    return this.lease.state === 'open'
+  }
+
+  /** Every record of the batch was taken. */
+  get isExhausted(): boolean {
+    return this.#isExhausted
+  }
+
+  get isShown(): boolean {
+    return this.#isShown
+  }
+
+  get isAborted(): boolean {
+    return this.#abortReason !== null
+  }
+
+  /** The next record, or null at the end and after an interrupt. Throws RecordFormatError or DecompressionError. */
+  read(): ConsumerRecord | null {
+    if (!this.isOpen) return null
+    this.#records ??= this.batch.singly()
+    const record = this.#records.next()
+    if (record === null) this.#isExhausted = true
+    return record
+  }
+
+  /** For a loop over records: the last one is processed, and it receives the next. */
+  nextRecord(): ConsumerRecord | null {
+    if (this.lease.state !== 'void') this.progress.confirmHanded()
+    this.progressed()
+    const record = this.read()
+    if (record !== null) this.progress.handOut(this.lease, record.offset + 1)
+    return record
+  }
+
+  /** The whole batch, or null after an interrupt. */
+  wholeBatch(): FetchedBatch | null {
+    if (!this.isOpen) return null
+    this.#isShown = true
+    return this.batch
+  }
+
+  /** The whole batch is processed. */
+  finish(): void {
+    this.#isExhausted = true
+  }
+
+  /** Interrupts the delivery, and asks its running handlers to end. */
+  abort(why: string): void {
+    if (this.#abortReason !== null) return
+    this.progress.interrupt()
+    const { topic, partition } = this.owned
+    const reason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')
+    this.#abortReason = reason
+    // Listeners are the application's code, which must not run in the middle of a state change.
+    for (const controller of this.#controllers ?? []) void Promise.resolve().then(() => controller.abort(reason))
+  }
+
+  /** The controller aborts with the delivery, until `unwatch`. */
+  watch(controller: AbortController): void {
+    if (this.#abortReason !== null) return controller.abort(this.#abortReason)
+    this.#controllers ??= new Set()
+    this.#controllers.add(controller)
+  }
+
+  unwatch(controller: AbortController): void {
+    this.#controllers?.delete(controller)
+  }
+}

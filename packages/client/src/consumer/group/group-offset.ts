@@ -1,0 +1,79 @@
+/** Owns what a member knows about the offset that its group has committed for one partition, also while commits are in flight. Pure. */
+
+export interface StoredOffset {
+  readonly offset: number
+  /** −1 when unknown. */
+  readonly leaderEpoch: number
+}
+
+interface Doubt {
+  /** What the group had before the commit in doubt. */
+  readonly before: StoredOffset | null
+  /** The largest offset of such a commit. A lower one must not replace it. */
+  floor: number | null
+}
+
+export class GroupOffset {
+  /** Null if the group has none, or if it is unknown. */
+  #committed: StoredOffset | null = null
+  /** The offset of the latest commit, until it is stored. */
+  #sentOffset: number | null = null
+  #doubt: Doubt | null = null
+  /** Open transactions that contain an offset of the partition. A commit beside them could replace it with a lower one. */
+  transactionCount = 0
+
+  /** A commit has failed, and may be stored all the same. */
+  get isInDoubt(): boolean {
+    return this.#doubt !== null
+  }
+
+  /** Whether a commit of this offset could change the group's, and would not move it back behind a commit in doubt. */
+  needs(offset: number): boolean {
+    if (offset === this.#committed?.offset && this.#sentOffset === null) return false
+    return offset >= (this.#doubt?.floor ?? 0)
+  }
+
+  sending(offset: number): void {
+    this.#sentOffset = offset
+  }
+
+  stored(stored: StoredOffset): void {
+    this.#committed = stored
+    this.#doubt = null
+    if (this.#sentOffset === stored.offset) this.#sentOffset = null
+  }
+
+  forget(): void {
+    this.#committed = null
+  }
+
+  doubt(offset: number): void {
+    this.#doubt ??= { before: this.#committed, floor: null }
+    this.#doubt.floor = Math.max(offset, this.#doubt.floor ?? 0)
+    this.#committed = null
+  }
+
+  /** The log was truncated, so lower offsets are right. */
+  dropFloor(): void {
+    if (this.#doubt !== null) this.#doubt.floor = null
+  }
+
+  endDoubt(): void {
+    this.#doubt = null
+  }
+
+  /**
+   * Ends the doubt with what the group has. Returns whether that comes from a commit in doubt. An earlier offset may be above those in
+   * doubt, after a seek or a truncation. After a truncation it may also be the same, with another leader epoch.
+   */
+  resolve(committed: StoredOffset | undefined): boolean {
+    const doubt = this.#doubt
+    if (doubt === null) return false
+    this.#doubt = null
+    if (committed === undefined) return false
+    this.#committed = committed
+    const { offset, leaderEpoch } = committed
+    const isUnchanged = offset === doubt.before?.offset && leaderEpoch === doubt.before.leaderEpoch
+    return !isUnchanged && offset <= (doubt.floor ?? offset)
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Owns one call of a handler, and the context that the handler gets. A record in progress counts for a commit or a transaction only through
+ * its own call.
+ */
+import { UsageError } from '../../errors.ts'
+import type { Delivery } from './delivery.ts'
+import type { NewOffset } from './offset-requests.ts'
+import type { PendingCommit } from './pending-commit.ts'
+import type { OffsetSource, SendOffsets } from './transaction-offsets.ts'
+
+/**
+ * The second argument of a handler of `forEach` and `forEachBatch`. It belongs to this one call. `transaction.sendOffsets(context)` commits
+ * the call's record or batch with the transaction.
+ */
+export interface HandlerContext {
+  /** 1 at first, and one more after each failure for which the record was to blame. */
+  readonly attempt: number
+  /**
+   * Aborts when the call should end early: the partition is revoked or lost, the application has called `seek`, or `forEach` stops. If the
+   * handler then throws, its record is not processed and uses up no attempt. If it returns, the record is processed.
+   */
+  readonly signal: AbortSignal
+  /**
+   * Counts the call's record or batch as processed, and commits the offset of its partition. With `concurrency: { keys }` that offset stays
+   * below the first record that is not processed. After the call has ended, it commits only what is processed. Rejects with ProtocolError,
+   * for example if the member no longer has the partition.
+   */
+  readonly commit: () => Promise<void>
+}
+
+/** The member, as a call uses it. */
+export interface CallHost {
+  commitCall(call: HandlerCall): Promise<void>
+  sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit>
+}
+
+/** What all calls of one `forEach` share. */
+export interface CallSettings {
+  readonly host: CallHost
+  /** Whether records of one partition are handled at the same time. */
+  readonly isKeyed: boolean
+}
+
+export class HandlerCall implements HandlerContext, OffsetSource {
+  readonly attempt: number
+  readonly #settings: CallSettings
+  readonly #delivery: Delivery
+  readonly #nextOffset: number
+  #isRunning = true
+  #isProcessed = false
+  #controller: AbortController | null = null
+
+  /** `nextOffset` is the end of the call's record or batch. */
+  constructor(delivery: Delivery, call: { settings: CallSettings; nextOffset: number; attempt: number }) {
+    this.attempt = call.attempt
+    this.#settings = call.settings
+    this.#delivery = delivery
+    this.#nextOffset = call.nextOffset
+  }
+
+  get signal(): AbortSignal {
+    if (this.#controller === null) {
+      this.#controller = new AbortController()
+      if (this.#isRunning) this.#delivery.watch(this.#controller)
+    }
+    return this.#controller.signal
+  }
+
+  /** A getter, so that it can be destructured, and costs nothing for handlers that do not use it. */
+  get commit(): () => Promise<void> {
+    return async () => {
+      if (this.#isRunning) this.markProcessed()
+      await this.#settings.host.commitCall(this)
+    }
+  }
+
+  get delivery(): Delivery {
+    return this.#delivery
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning
+  }
+
+  get isKeyed(): boolean {
+    return this.#settings.isKeyed
+  }
+
+  get isProcessed(): boolean {
+    return this.#isProcessed
+  }
+
+  /** The handler has used its signal, and was asked to end. */
+  get wasAborted(): boolean {
+    return this.#controller !== null && this.#delivery.isAborted
+  }
+
+  /** The offset that commits the call's record. After a seek it is the new position, or null if that is committed. */
+  get offset(): NewOffset | null {
+    const { owned, lease, generation } = this.#delivery
+    if (owned.progress.generation !== generation) return owned.uncommitted()
+    return owned.offsetAt({ offset: this.#nextOffset, leaderEpoch: lease.leaderEpoch })
+  }
+
+  async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
+    if (!this.#isRunning && !this.#isProcessed)
+      throw new UsageError('Cannot send the offset of a handler that has failed: await the transaction in the handler')
+    return await this.#settings.host.sendOffsetsOfCall(this, sending)
+  }
+
+  /** Idempotent. */
+  markProcessed(): void {
+    if (this.#isProcessed) return
+    this.#isProcessed = true
+    const { progress, lease } = this.#delivery
+    if (this.#settings.isKeyed) progress.processed(lease, this.#nextOffset - 1)
+    else progress.processedBelow(lease, this.#nextOffset)
+  }
+
+  /** The handler has returned or thrown. */
+  end(): void {
+    this.#isRunning = false
+    this.#delivery.progressed()
+    if (this.#controller !== null) this.#delivery.unwatch(this.#controller)
+  }
+}

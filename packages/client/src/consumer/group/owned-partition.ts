@@ -1,0 +1,148 @@
+/**
+ * Owns one partition of a member: it connects the progress (partition-progress.ts), which decides, with the fetch position, the running
+ * handlers and those who wait for them.
+ */
+import { Notifier } from '@ottla/base/notifier.ts'
+import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import type { FetchedBatch } from '../fetched-batch.ts'
+import type { Fetcher } from '../fetcher.ts'
+import { PartitionPosition } from '../partition-position.ts'
+import { Delivery } from './delivery.ts'
+import type { StoredOffset } from './group-offset.ts'
+import type { GroupPartition } from './membership.ts'
+import type { CommittedOffset, NewOffset } from './offset-requests.ts'
+import { PartitionProgress } from './partition-progress.ts'
+
+export class OwnedPartition implements GroupPartition {
+  readonly topic: string
+  readonly partition: number
+  /** Null until it is known where to begin. */
+  position: PartitionPosition | null = null
+  /** Identifies the latest call of `seek`. An earlier one whose lookup ends later has no effect. */
+  latestSeek: object | null = null
+  readonly #progress = new PartitionProgress()
+  readonly #fetcher: Fetcher
+  /** The topic id of the progress. */
+  #topicId: string = ZERO_UUID
+  #delivery: Delivery | null = null
+  readonly #released = new Notifier()
+  #backoff: AbortController | null = null
+  #isRevoked = false
+
+  constructor({ topic, partition }: GroupPartition, fetcher: Fetcher) {
+    this.topic = topic
+    this.partition = partition
+    this.#fetcher = fetcher
+  }
+
+  /** In the topic that is read now: the fetcher may have found that it was recreated. */
+  get progress(): PartitionProgress {
+    const topicId = this.position?.topicId ?? ZERO_UUID
+    if (topicId !== this.#topicId) {
+      if (this.#topicId !== ZERO_UUID) this.#progress.topicRecreated()
+      this.#topicId = topicId
+    }
+    return this.#progress
+  }
+
+  /** Sets where to begin. The caller adds the position to the fetcher. */
+  start(offset: number, committed: CommittedOffset | undefined): PartitionPosition {
+    const { topic, partition } = this
+    this.position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
+    this.position.lastEpoch = committed?.leaderEpoch ?? -1
+    // If the topic is recreated before the first fetch, the fetcher starts over.
+    this.position.topicId = committed?.topicId ?? ZERO_UUID
+    this.position.isPaused = this.progress.isPaused
+    if (committed === undefined) this.progress.seek(offset)
+    else this.progress.startAt(committed)
+    return this.position
+  }
+
+  /** Returns null if the batch has nothing to deliver. */
+  begin(batch: FetchedBatch): Delivery | null {
+    const lease = batch.topicId === this.position?.topicId ? this.progress.begin(batch) : null
+    if (lease === null) return null
+    const due = lease.fromOffset === batch.fromOffset ? batch : batch.startingAt(lease.fromOffset)
+    this.#delivery = new Delivery(this, { lease, batch: due })
+    return this.#delivery
+  }
+
+  /** The delivery has ended. */
+  release(): void {
+    this.#delivery = null
+    this.#released.notifyAll()
+  }
+
+  /** Resolves when no delivery is in progress, or the partition is lost. */
+  async released(): Promise<void> {
+    if (this.#delivery !== null) await this.#released.wait()
+  }
+
+  /** For the pause before a retry. It aborts when the record will not be retried. */
+  beginBackoff(): AbortSignal {
+    this.#backoff = new AbortController()
+    return this.#backoff.signal
+  }
+
+  pause(): void {
+    this.progress.pause()
+    if (this.position !== null) this.#fetcher.pause(this.position)
+  }
+
+  resume(): void {
+    this.progress.resume()
+    if (this.position !== null) this.#fetcher.resume(this.position)
+  }
+
+  /** Continues at this offset, also if it was not known yet where to begin. */
+  seek(offset: number): void {
+    if (!this.progress.isReadable) return
+    if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
+    this.progress.seek(offset)
+    this.#cancel('the application has moved to another offset')
+    this.#fetcher.moveTo(this.position, offset)
+  }
+
+  /** Delivers no more records. The caller then removes the position from the fetcher. */
+  stop(): void {
+    this.#catchUp()
+    this.progress.stop()
+    this.#cancel('the member gives up the partition')
+  }
+
+  lose(): void {
+    this.progress.lose()
+    this.#cancel('the member has lost the partition')
+    this.release()
+  }
+
+  /** Returns false if the application was already notified that the partition is revoked or lost. */
+  revoke(): boolean {
+    if (this.#isRevoked || this.progress.isLost) return false
+    this.#isRevoked = true
+    return true
+  }
+
+  /** The offset to commit, or null if there is none. `withHanded` includes what a loop has received. */
+  uncommitted({ withHanded = false }: { withHanded?: boolean } = {}): NewOffset | null {
+    this.#catchUp()
+    const due = withHanded ? this.progress.uncommittedWithHanded() : this.progress.uncommitted()
+    return due === null ? null : this.offsetAt(due)
+  }
+
+  offsetAt({ offset, leaderEpoch }: StoredOffset): NewOffset {
+    return { topic: this.topic, partition: this.partition, offset, leaderEpoch, topicId: this.#topicId }
+  }
+
+  #catchUp(): void {
+    const { position } = this
+    if (position === null || this.#fetcher.holds(position)) return
+    this.progress.drained({ offset: position.offset, leaderEpoch: position.lastEpoch })
+  }
+
+  #cancel(reason: string): void {
+    this.#delivery?.abort(reason)
+    this.#backoff?.abort()
+    this.#backoff = null
+  }
+}

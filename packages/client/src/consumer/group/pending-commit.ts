@@ -1,0 +1,54 @@
+/**
+ * Owns a commit from the moment its offsets are chosen until its outcome is known. The outcome applies to the partitions as they were then:
+ * not to one that was revoked and assigned again, and not to the position after a seek.
+ */
+import type { NewOffset } from './offset-requests.ts'
+import type { OwnedPartitions } from './owned-partitions.ts'
+import type { PartitionProgress } from './partition-progress.ts'
+
+/** `processed`: the member's own progress. `given`: offsets that the application declares processed, as those of a transaction are. */
+export type CommitKind = 'processed' | 'given' | 'transaction'
+
+export class PendingCommit {
+  readonly #kind: CommitKind
+  readonly #sent = new Map<NewOffset, { readonly progress: PartitionProgress; readonly generation: number }>()
+
+  constructor(partitions: OwnedPartitions, { offsets, kind }: { offsets: readonly NewOffset[]; kind: CommitKind }) {
+    this.#kind = kind
+    for (const offset of offsets) {
+      const progress = partitions.get(offset)?.progress
+      if (progress === undefined) continue
+      this.#sent.set(offset, { progress, generation: progress.generation })
+      progress.group.sending(offset.offset)
+      if (kind === 'transaction') progress.group.transactionCount++
+    }
+  }
+
+  /** The group has stored these offsets, or all. */
+  stored(some: readonly NewOffset[] = [...this.#sent.keys()]): void {
+    const isDeclared = this.#kind !== 'processed'
+    for (const one of some) {
+      const sent = this.#sent.get(one)
+      const { offset, leaderEpoch = -1 } = one
+      sent?.progress.stored({ offset, leaderEpoch }, { generation: sent.generation, isDeclared })
+      this.#settle(one)
+    }
+  }
+
+  /** The commit has failed. The remaining offsets may be stored all the same. */
+  doubted(): void {
+    for (const [{ offset }, sent] of this.#sent) sent.progress.doubt(offset, sent)
+    this.aborted()
+  }
+
+  /** The remaining offsets are not stored. Idempotent. */
+  aborted(): void {
+    for (const offset of this.#sent.keys()) this.#settle(offset)
+  }
+
+  #settle(offset: NewOffset): void {
+    const sent = this.#sent.get(offset)
+    if (sent !== undefined && this.#kind === 'transaction') sent.progress.group.transactionCount--
+    this.#sent.delete(offset)
+  }
+}

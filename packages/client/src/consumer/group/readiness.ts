@@ -1,0 +1,32 @@
+/** Owns the wait for the partitions of a member. */
+import type { ClientPorts } from '../../client.ts'
+import type { GroupMember } from './group-member.ts'
+
+/**
+ * How long a member in the group waits for partitions, in ms. No response says that it will get none: other members may still be revoking
+ * them, which they learn with their next heartbeat.
+ */
+const UNASSIGNED_MS_MAX = 15_000
+const CHECK_INTERVAL_MS = 1_000
+
+export interface ReadinessOptions {
+  readonly ports: Pick<ClientPorts, 'clock' | 'timers'>
+  /** Whether it must also be known where to begin in each partition. */
+  readonly needsPositions: boolean
+  readonly signal?: AbortSignal
+}
+
+/** Resolves when the member has partitions, or is unlikely to get any. Rejects with the member's end, or the signal's reason. */
+export async function untilAssigned(member: GroupMember, options: ReadinessOptions): Promise<void> {
+  const { partitions } = member
+  const { clock, timers } = options.ports
+  for (let sinceMs = clock.monotonicMs(); ; ) {
+    if (member.end !== null) throw member.end
+    const { areAssigned } = partitions
+    if (areAssigned && (!options.needsPositions || partitions.all.every(({ position }) => position !== null))) return
+    if (areAssigned || member.identity.epoch <= 0) sinceMs = clock.monotonicMs()
+    else if (clock.monotonicMs() - sinceMs >= UNASSIGNED_MS_MAX) return
+    const timer = timers.after(CHECK_INTERVAL_MS, () => partitions.changes.notifyAll())
+    await partitions.changes.wait(options).finally(() => timer.cancel())
+  }
+}

@@ -1,0 +1,145 @@
+/** The context of a handler call, and what `consumer.commit()` and `sendOffsets(consumer)` take from their caller. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
+import { settled } from '../fake-broker.ts'
+import { Producer } from '../producer/producer.ts'
+import { serveTransactions } from '../producer/transaction-world.ts'
+import type { HandlerContext } from './group/handler-call.ts'
+import { classicWorld, END, nextWorld, places } from './group-world.ts'
+
+const FAILURE = new Error('the database is unavailable')
+const BACKOFF = { firstMs: 10, maxMs: 10 }
+
+async function transactional() {
+  const it = await classicWorld()
+  const { id } = serveTransactions(it, 2)
+  // A connection learns the broker's APIs when it opens.
+  it.broker.hangUp()
+  await it.time.run(1000)
+  const producer = new Producer(it.client, { transactionalId: 'copy' })
+  return { ...it, id, producer, consumer: await it.join({ autoCommit: false }) }
+}
+
+for (const concurrency of [1, 3, { keys: 3 }]) {
+  test(`concurrency ${JSON.stringify(concurrency)}: the context counts the attempts, and commits its own partition`, async () => {
+    const it = await classicWorld()
+    const consumer = await it.join({ autoCommit: false })
+    const attempts: number[] = []
+    const reading = consumer.forEach(
+      async ({ partition, offset }, { attempt, commit }) => {
+        if (partition !== 1 || offset !== 0) return
+        attempts.push(attempt)
+        if (attempt < 3) throw FAILURE
+        await commit()
+      },
+      { concurrency, attempts: 3, backoff: BACKOFF },
+    )
+    await it.time.run(1000)
+    assert.deepEqual(attempts, [1, 2, 3])
+    assert.deepEqual([...it.committed.keys()], [1])
+    await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
+  })
+}
+
+for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
+  for (const setAt of [-1, 0, 1]) {
+    test(`autoCommit ${autoCommit !== false}: a commit that was prepared at offset ${setAt} skips no record in progress`, async () => {
+      const it = await classicWorld()
+      it.script.assigned = places(0)
+      const consumer = await it.join({ autoCommit })
+      const commitLater = (): void => void it.time.sleep(100).then(async () => await consumer.commit())
+      if (setAt < 0) commitLater()
+      const handle = ({ offset }: { offset: number }): Promise<never> | undefined => {
+        if (offset === setAt) commitLater()
+        return offset === 2 ? it.time.sleep(300).then(() => Promise.reject(FAILURE)) : undefined
+      }
+      await assert.rejects(settled(it.time, consumer.forEach(handle), 1000), FAILURE)
+      assert.equal(it.committed.get(0), 2)
+      await settled(it.time, consumer.leave(), 1000)
+    })
+  }
+}
+
+test('the context of a call that has failed commits nothing of its record', async () => {
+  const it = await transactional()
+  const failed = deferred<HandlerContext>()
+  const reading = it.consumer.forEach(({ offset }, context) => {
+    if (offset < 2) return
+    failed.resolve(context)
+    throw FAILURE
+  })
+  await assert.rejects(settled(it.time, reading, 1000), FAILURE)
+  const context = await failed.promise
+  await settled(it.time, context.commit(), 1000)
+  assert.deepEqual([...it.committed], [[0, 2]])
+  const sending = it.producer.transaction((transaction) => transaction.sendOffsets(context))
+  await assert.rejects(settled(it.time, sending, 1000), /handler that has failed/)
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('a revocation aborts the signal, and a handler that gives up uses no attempt and makes no dead letter', async () => {
+  const it = await nextWorld()
+  const consumer = await it.join()
+  const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
+  const reading = consumer.forEach(
+    async ({ partition, offset }, { signal }) => {
+      if (partition === 0 && offset === 1) await it.time.sleep(60_000, { signal })
+    },
+    { deadLetters },
+  )
+  await it.time.run(100)
+  it.happened()
+  it.assignedOnce([1, 2], 1)
+  await it.time.run(1500)
+  assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1,2]'])
+  await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
+  assert.equal(it.committed.get(2), END)
+})
+
+for (const from of ['context', 'consumer'] as const) {
+  test(`with concurrency, sendOffsets(${from}) has the offset of the handler's own partition only`, async () => {
+    const { consumer, producer, time, id } = await transactional()
+    const reading = consumer.forEach(
+      async ({ partition }, context) => {
+        if (partition === 1)
+          await producer.transaction((one) => one.sendOffsets(from === 'context' ? context : consumer))
+      },
+      { concurrency: 3 },
+    )
+    await time.run(2000)
+    assert.deepEqual([...id.offsets], [['g 1', END]])
+    await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+  })
+
+  test(`with keys, sendOffsets(${from}) ends forEach at once, without a dead letter`, async () => {
+    const { consumer, producer, time, id } = await transactional()
+    const reading = consumer.forEach(
+      async (_, context) =>
+        await producer.transaction((one) => one.sendOffsets(from === 'context' ? context : consumer)),
+      {
+        concurrency: { keys: 3 },
+        attempts: 9,
+        deadLetters: { topic: 'dead', producer: { send: async () => assert.fail() } },
+      },
+    )
+    await assert.rejects(settled(time, reading, 500), { name: 'RangeError', message: /concurrency \{ keys \}/ })
+    assert.equal(id.offsets.size, 0)
+    await settled(time, consumer.leave(), 1000)
+  })
+}
+
+test('a commit leaves out an offset that an open transaction contains', async () => {
+  const { consumer, producer, time, committed } = await transactional()
+  const reading = consumer.forEach(async ({ partition, offset }, context) => {
+    if (partition !== 0 || offset !== 2) return
+    await producer.transaction(async (transaction) => {
+      await transaction.sendOffsets(context)
+      await time.sleep(1000)
+    })
+  })
+  await time.run(500)
+  await settled(time, consumer.commit(), 100)
+  assert.equal(committed.get(0), undefined)
+  await settled(time, Promise.all([consumer.leave(), reading]), 2000)
+})

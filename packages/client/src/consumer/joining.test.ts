@@ -1,0 +1,91 @@
+/** What is true when `join`, `ready` and `seek` have resolved. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { settled, TOPIC_ID } from '../fake-broker.ts'
+import { END, nextWorld, places, take } from './group-world.ts'
+
+/** The member has joined, and has no partitions until `assign`. */
+async function unassigned({ endOffset }: { endOffset: number }) {
+  const it = await nextWorld()
+  const log = { endOffset, delayMs: 0 }
+  it.broker.on(ListOffsets, async ({ topics }) => {
+    if (log.delayMs > 0) await it.time.sleep(log.delayMs)
+    const rowOf = ({ partitionIndex, timestamp }: { partitionIndex: number; timestamp: number }) => {
+      return { partitionIndex, errorCode: 0, offset: timestamp === -1 ? log.endOffset : 0 }
+    }
+    return { topics: topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(rowOf) })) }
+  })
+  it.script.assigned = places()
+  const consumer = await it.join({ from: 'end', autoCommit: false })
+  const assign = (...partitions: number[]): void => {
+    it.script.next = () => ({ assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } })
+  }
+  return { ...it, consumer, log, assign }
+}
+
+test('a record that is sent between join and the assignment is delivered', async () => {
+  const it = await unassigned({ endOffset: 4 })
+  it.log.endOffset = END
+  it.assign(0)
+  await settled(it.time, it.consumer.ready(), 2000)
+  assert.deepEqual(it.consumer.assignment, [{ topic: 't', partition: 0, offset: 4 }])
+  assert.equal(await take(it, it.consumer.records()), '0:4')
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('a partition that comes back without a committed offset continues where the member left it', async () => {
+  const it = await unassigned({ endOffset: 2 })
+  const seen: number[] = []
+  const reading = it.consumer.forEach(({ offset }) => void seen.push(offset))
+  for (const partitions of [[0], [], [0]]) {
+    it.assign(...partitions)
+    await it.time.run(3000)
+  }
+  assert.deepEqual(seen, [2, 3, 4, 5])
+  await settled(it.time, Promise.all([it.consumer.leave(), reading]), 1000)
+})
+
+test('a seek before the assignment waits for it', async () => {
+  const it = await unassigned({ endOffset: END })
+  const seeking = it.consumer.seek('beginning')
+  await it.time.run(5000)
+  it.assign(0)
+  await settled(it.time, seeking, 2000)
+  assert.equal(await take(it, it.consumer.records()), '0:0')
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('of two seeks the later one takes effect, although the earlier one needs a lookup', async () => {
+  const it = await unassigned({ endOffset: END })
+  it.assign(0)
+  await settled(it.time, it.consumer.ready(), 2000)
+  it.log.delayMs = 100
+  await settled(it.time, Promise.all([it.consumer.seek('beginning'), it.consumer.seek(3)]), 1000)
+  assert.equal(await take(it, it.consumer.records()), '0:3')
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('a member that gets no partitions becomes ready, and one that has left does not', async () => {
+  const it = await unassigned({ endOffset: END })
+  await settled(it.time, it.consumer.ready(), 17_000)
+  const refused = assert.rejects(it.consumer.ready(), { name: 'DisposedError' })
+  await settled(it.time, Promise.all([it.consumer.leave(), refused]), 1000)
+})
+
+test('forEach resolves when the member has left, and a later call rejects', async () => {
+  const it = await nextWorld()
+  const consumer = await it.join()
+  const reading = consumer.forEach(() => {})
+  await it.time.run(100)
+  void consumer.leave()
+  await settled(
+    it.time,
+    reading.then(() => assert.equal(it.happened().at(-1), 'beat -1')),
+    1000,
+  )
+  await assert.rejects(
+    consumer.forEach(() => {}),
+    { name: 'DisposedError' },
+  )
+})
