@@ -3,6 +3,7 @@
  * place by text that occurs there and nowhere else in its file; a test says when one does not fit any more. Who changes
  * such a place changes the edit with it, so that it is the same bug still. Pure data.
  */
+import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
@@ -981,6 +982,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...CONSUMER_BUGS,
   ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
   ...TIERED_BUGS,

@@ -1,5 +1,6 @@
 /** All kinds of simulated runs. Importing this file loads the broker. */
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
+import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
@@ -12,4 +13,5 @@ export const SCENARIOS: readonly Scenario[] = [
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   COPY_SCENARIO,
+  CONSUMER_SCENARIO,
 ]

@@ -1,0 +1,134 @@
+/**
+ * Applications consume a topic in a group, with every option of the client's consumer: each way to read, concurrency, retries, dead letters
+ * and transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances and responses are lost. The broker
+ * has no faults: this scenario tests the client.
+ */
+import type { Random } from '@ottla/base/random.ts'
+import { createTopics, listGroupOffsets } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { SimulatedCluster } from '../cluster.ts'
+import { committedLog } from '../final-checks.ts'
+import type { Scenario } from '../search/scenario.ts'
+import type { Trial } from '../search/trial.ts'
+import { SETTINGS } from '../topics.ts'
+import { Application } from './application.ts'
+import { type ConsumerSetup, drawSetup, GROUP, INPUT, OUTPUT, PARTITIONS } from './consumer-setup.ts'
+import { Ledger } from './ledger.ts'
+
+const STEP_MS_MAX = 400
+const CATCH_UP_MS_MAX = 120_000
+/** The longest outage is longer than a session, and than the delivery timeout of the transactions. */
+const OUTAGES_MS = [200, 1500, 8000] as const
+
+export const CONSUMER_SCENARIO: Scenario = {
+  name: 'consumers',
+  summary: "the client's consumer with all of its options, whose handlers and timers seek, pause, commit and leave",
+  faultsMs: 12_000,
+  expected: ['seek', 'pause', 'leave', 'dead letter', 'transaction', 'partitions lost', 'handler aborted', 'fenced'],
+  knownFaults: [],
+  run: async (trial) => {
+    const cluster = await SimulatedCluster.start({ seed: trial.seed, brokers: 1, settings: SETTINGS })
+    trial.clock = cluster.time
+    return await new ConsumerRun(trial, { cluster, client: await cluster.client({ isSteady: true }) }).run()
+  },
+}
+
+class ConsumerRun {
+  readonly #trial: Trial
+  readonly #cluster: SimulatedCluster
+  readonly #client: Client
+  readonly #random: Random
+  readonly #setup: ConsumerSetup
+  readonly #ledger: Ledger
+  readonly #producer: Producer
+  readonly #applications: Application[] = []
+  readonly #calm = new AbortController()
+
+  constructor(trial: Trial, { cluster, client }: { cluster: SimulatedCluster; client: Client }) {
+    this.#trial = trial
+    this.#cluster = cluster
+    this.#client = client
+    this.#random = trial.random('consumers')
+    this.#setup = drawSetup(trial)
+    this.#ledger = new Ledger(trial, this.#setup)
+    // The markers of transactions leave gaps between the offsets.
+    this.#producer = new Producer(client, trial.has('markers') ? { transactionalId: 'input' } : {})
+  }
+
+  async run(): Promise<string[]> {
+    const [{ time }, ledger] = [this.#cluster, this.#ledger]
+    const topics = [
+      { name: INPUT, partitions: PARTITIONS },
+      { name: OUTPUT, partitions: 1 },
+    ]
+    await time.until(createTopics(this.#client, topics))
+    for (let count = 0; count < 4; count++) await time.until(this.#write())
+    await this.#startApplication()
+    for (const endMs = time.monotonicMs() + this.#trial.faultsMs; time.monotonicMs() < endMs; ) await this.#step()
+    this.#trial.log('no more faults')
+    this.#calm.abort()
+    await this.#catchUp()
+    await time.until(Promise.all(this.#applications.map((application) => application.stop())))
+    await time.run(STEP_MS_MAX)
+    await this.#checkCommitted()
+    await time.until(this.#producer.close())
+    await time.until(this.#client[Symbol.asyncDispose]())
+    await this.#cluster[Symbol.asyncDispose]()
+    ledger.checkOutput(committedLog(this.#cluster, { topic: OUTPUT, partition: 0 }).records.map(({ value }) => value))
+    return ledger.anomalies
+  }
+
+  async #step(): Promise<void> {
+    const [{ time }, random, setup] = [this.#cluster, this.#random, this.#setup]
+    await time.run(random.below(STEP_MS_MAX))
+    if (random.below(3) === 0) await time.until(this.#write())
+    if (setup.hasSecondMember && this.#applications.length === 1 && random.below(10) === 0)
+      await this.#startApplication()
+    const application = this.#applications[random.below(this.#applications.length)]!
+    if (setup.losesResponses && random.below(20) === 0)
+      void application.loseResponses(OUTAGES_MS[random.below(OUTAGES_MS.length)]!)
+    if (setup.fences && random.below(25) === 0) await time.until(application.fence(this.#client))
+    await this.#checkCommitted()
+  }
+
+  async #startApplication(): Promise<void> {
+    const [cluster, trial] = [this.#cluster, this.#trial]
+    const { host, client } = cluster.clients.open()
+    const { time, network } = cluster
+    const parts = { setup: this.#setup, ledger: this.#ledger, calm: this.#calm.signal, random: trial.random(host) }
+    const application = new Application({ ...parts, trial, time, network, host, client: await time.until(client) })
+    this.#applications.push(application)
+  }
+
+  /** One batch for each partition. */
+  async #write(): Promise<void> {
+    const random = this.#random
+    const records = Array.from({ length: PARTITIONS }, (_, partition) =>
+      Array.from({ length: random.below(7) }, () => {
+        return { partition, key: random.below(5) === 0 ? null : `key ${random.below(3)}`, value: 'order' }
+      }),
+    ).flat()
+    const send = async (to: Pick<Producer, 'send'>): Promise<void> => {
+      const stored = await Promise.all(records.map((record) => to.send(INPUT, record)))
+      for (const [index, place] of stored.entries()) this.#ledger.written({ ...place, key: records[index]!.key })
+    }
+    await (this.#trial.has('markers') ? this.#producer.transaction(send) : send(this.#producer))
+  }
+
+  async #catchUp(): Promise<void> {
+    const { time } = this.#cluster
+    const missing = (): string[] => [
+      ...this.#ledger.unprocessed(),
+      ...this.#applications.flatMap((application) => application.unprocessed()),
+    ]
+    for (let waitedMs = 0; missing().length > 0 && waitedMs < CATCH_UP_MS_MAX; waitedMs += STEP_MS_MAX)
+      await time.run(STEP_MS_MAX)
+    this.#ledger.expect(missing().length === 0, `never delivered: ${missing().join(' ')}`)
+  }
+
+  async #checkCommitted(): Promise<void> {
+    const offsets = await this.#cluster.time.until(listGroupOffsets(this.#client, GROUP))
+    for (const offset of offsets) this.#ledger.committed(offset)
+  }
+}

@@ -1,0 +1,52 @@
+/** What a run of the scenario `consumers` draws once: the options of its applications, and what happens to them. */
+import type { GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
+import type { Trial } from '../search/trial.ts'
+
+export const INPUT = 'orders'
+export const OUTPUT = 'invoices'
+export const GROUP = 'billing'
+export const PARTITIONS = 3
+
+const PROTOCOLS = [
+  { protocol: 'consumer' },
+  { protocol: 'classic' },
+  { protocol: 'classic', assignors: ['range'] },
+] as const satisfies Partial<GroupConsumerOptions>[]
+
+export type ConsumerSetup = ReturnType<typeof drawSetup>
+
+export function drawSetup(trial: Trial) {
+  const way = trial.pick('way', [
+    'forEach',
+    'forEach',
+    'forEachBatch',
+    'forEachBatch',
+    'keys',
+    'keys',
+    'records',
+    'batches',
+  ])
+  const commits = trial.pick('commits', ['auto', 'manual', 'transactions', 'transactions'])
+  const isLoop = way === 'records' || way === 'batches'
+  const isTransactional = commits === 'transactions'
+  return {
+    way,
+    commits,
+    isLoop,
+    protocol: trial.pick<(typeof PROTOCOLS)[number]>('protocol', PROTOCOLS),
+    /** Otherwise handlers call `consumer.commit()` and `sendOffsets(consumer)`. */
+    usesContext: !isLoop && trial.has('context'),
+    concurrency: trial.pick('concurrency', [1, 2, PARTITIONS]),
+    attempts: trial.pick('attempts', [1, 2, 4]),
+    hasDeadLetters: trial.has('dead-letters'),
+    hasSmallBuffer: trial.has('small-buffer', 4),
+    seeks: trial.has('seek', 3),
+    pauses: trial.has('pause'),
+    leaves: trial.has('leave'),
+    /** A commit includes what a loop has received, so it cannot run beside the loop's transaction. */
+    commitsInTimers: !(isLoop && isTransactional) && trial.has('timer-commits'),
+    hasSecondMember: trial.has('second-member'),
+    losesResponses: trial.has('lost-responses'),
+    fences: isTransactional && trial.has('fenced', 3),
+  }
+}

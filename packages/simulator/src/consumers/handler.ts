@@ -1,0 +1,173 @@
+/** The handler of a member: it checks each delivery against the ledger, then works, commits, or fails. */
+import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import type { DeadLetterOptions } from '@ottla/client/consumer/group/dead-letters.ts'
+import type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import type { ApplicationOptions } from './application.ts'
+import { OUTPUT, PARTITIONS } from './consumer-setup.ts'
+import { nameOf, type Pass } from './ledger.ts'
+import type { Member } from './member.ts'
+
+const TICK_MS = 40
+const WORK_MS_MAX = 400
+const PRODUCER_OPTIONS = { transactionTimeoutMs: 10_000, deliveryTimeoutMs: 3000, requestTimeoutMs: 1000 }
+
+/** The only error for which a record is to blame. */
+class BadRecordError extends Error {}
+
+/** One call of the handler, or one turn of a loop. */
+interface Call {
+  readonly records: readonly ConsumerRecord[]
+  readonly pass: Pass
+  /** Null if the application does not use it. */
+  readonly context: HandlerContext | null
+}
+
+export class Handler {
+  readonly #options: ApplicationOptions
+  readonly #member: Member
+  /** With transactions: one for each partition. */
+  readonly #producers: Producer[]
+  /** The pass of each error, for its dead letters. */
+  readonly #thrown = new WeakMap<object, { readonly pass: Pass; readonly failures: number }>()
+  #tick: Promise<void> | null = null
+  #hasTimer = false
+
+  constructor(options: ApplicationOptions, member: Member) {
+    this.#options = options
+    this.#member = member
+    const { client, host, setup } = options
+    this.#producers = Array.from(
+      { length: setup.commits === 'transactions' ? PARTITIONS : 0 },
+      (_, partition) => new Producer(client, { ...PRODUCER_OPTIONS, transactionalId: `${host} ${partition}` }),
+    )
+  }
+
+  /** The model learns of a dead letter when its topic is chosen. */
+  readonly deadLetters: DeadLetterOptions = {
+    producer: { send: async () => await this.#options.time.sleep(this.#options.random.below(TICK_MS)) },
+    topic: (record, error) => {
+      const { ledger, trial, setup } = this.#options
+      const { pass, failures } = this.#thrown.get(error as object)!
+      trial.log(`dead letter ${nameOf(record)}`)
+      trial.count('dead letter')
+      ledger.expect(error instanceof BadRecordError, `good dead letter: ${nameOf(record)} after ${error}`)
+      ledger.expect(failures >= setup.attempts, `early dead letter: ${nameOf(record)} after ${failures} failures`)
+      ledger.processed(record, { pass, hasOutput: false })
+      return 'dead'
+    },
+  }
+
+  /** Some calls are synchronous. */
+  handle(records: readonly ConsumerRecord[], context: HandlerContext | null): Promise<void> | undefined {
+    const { setup, random } = this.#options
+    const pass = this.#begin(records, setup.usesContext ? context : null)
+    if (pass === null) return undefined
+    const call = { records, pass, context: setup.usesContext ? context : null }
+    // A loop has processed what it has received.
+    if (setup.isLoop && setup.commits !== 'transactions') this.#processed(call)
+    const running = random.below(5) > 0 ? this.#run(call) : undefined
+    if (running === undefined) {
+      this.#processed(call)
+      void this.#member.act()
+    }
+    if (!this.#hasTimer && this.#member.strikes(4)) void this.#startTimer(running)
+    return running
+  }
+
+  /** Resolves for all who wait in the same turn, as a shared connection or lock does. */
+  tick(): Promise<void> {
+    this.#tick ??= this.#options.time.sleep(TICK_MS).then(() => {
+      this.#tick = null
+    })
+    return this.#tick
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#producers.map((producer) => producer.close()))
+  }
+
+  /** The timer has the async context of the call. While the call runs, its commits would be those of the handler. */
+  async #startTimer(running: Promise<void> | undefined): Promise<void> {
+    this.#hasTimer = true
+    await running?.catch(() => {})
+    await this.#member.actRegularly()
+  }
+
+  #begin(records: readonly ConsumerRecord[], context: HandlerContext | null): Pass | null {
+    const { ledger, trial, host } = this.#options
+    const { passes, consumer, isKeyed, isStopping } = this.#member
+    const [first] = records
+    if (first === undefined) return null
+    const name = nameOf(first)
+    trial.log(`${host} receives ${name} to ${records.at(-1)!.offset}`)
+    const pass = passes.get(first.partition)
+    ledger.expect(pass !== undefined, `not assigned: ${name}`)
+    if (pass === undefined) return null
+    ledger.expect(!consumer.paused.some(({ partition }) => partition === first.partition), `paused: ${name} came`)
+    ledger.expect(!isStopping, `stopped: ${name} came`)
+    const attempt = 1 + (pass.failures.get(first.offset) ?? 0)
+    ledger.expect((context?.attempt ?? attempt) <= attempt, `wrong attempt: ${context?.attempt} at ${name}`)
+    for (const record of records) ledger.written({ ...record, key: record.key?.toString() ?? null })
+    ledger.delivered(first, { pass, isKeyed })
+    return pass
+  }
+
+  async #run(call: Call): Promise<void> {
+    const { records, pass } = call
+    const { offset } = records[0]!
+    pass.running.add(offset)
+    try {
+      await this.#work(call)
+    } catch (error) {
+      this.#options.trial.log(`${nameOf(records[0]!)} fails: ${error}`)
+      const failures = (pass.failures.get(offset) ?? 0) + (error instanceof BadRecordError ? 1 : 0)
+      pass.failures.set(offset, failures)
+      this.#thrown.set(error as object, { pass, failures })
+      throw error
+    } finally {
+      pass.running.delete(offset)
+    }
+  }
+
+  async #work(call: Call): Promise<void> {
+    const { setup, time, random, trial } = this.#options
+    const member = this.#member
+    await member.act()
+    await (member.strikes(4) ? time.sleep(random.below(WORK_MS_MAX)) : this.tick())
+    if (random.below(2) === 0 && call.context?.signal.aborted) {
+      trial.count('handler aborted')
+      throw new Error('The work was cancelled')
+    }
+    if (setup.commits === 'transactions') return await this.#transact(call)
+    if (!setup.isLoop && member.strikes(5)) throw new BadRecordError()
+    const commits = random.below(setup.commits === 'manual' ? 2 : 10) === 0
+    // With keys, only the commit of the context includes the handler's record.
+    if (commits && (call.context !== null || !member.isKeyed)) this.#committing(call)
+    if (commits) await (call.context ?? member.consumer).commit()
+    this.#processed(call)
+  }
+
+  async #transact(call: Call): Promise<void> {
+    const { records, context, pass } = call
+    const { ledger, trial } = this.#options
+    const member = this.#member
+    await this.#producers[records[0]!.partition]!.transaction(async (transaction) => {
+      for (const record of records) void transaction.send(OUTPUT, { value: nameOf(record) })
+      await transaction.sendOffsets(context ?? member.consumer)
+      await member.act()
+      if (member.strikes(this.#options.setup.isLoop ? 40 : 6)) throw new BadRecordError()
+      this.#committing(call)
+    })
+    trial.count('transaction')
+    for (const record of records) ledger.processed(record, { pass, hasOutput: true })
+  }
+
+  #committing({ records, pass }: Call): void {
+    for (const record of records) this.#options.ledger.committing(record, pass)
+  }
+
+  #processed({ records, pass }: Call): void {
+    for (const record of records) this.#options.ledger.processed(record, { pass, hasOutput: false })
+  }
+}

@@ -1,0 +1,151 @@
+/** The model of the scenario `consumers`: which records exist, which are processed, and which one a member may deliver next. */
+import type { Trial } from '../search/trial.ts'
+import { type ConsumerSetup, PARTITIONS } from './consumer-setup.ts'
+
+export interface Place {
+  readonly partition: number
+  readonly offset: number
+}
+
+interface Entry {
+  readonly key: string | null
+  /** `maybe`: a transaction with the record has an unknown outcome. */
+  state: 'new' | 'maybe' | 'processed'
+  /** It was filtered out or became a dead letter at least once. */
+  mayLackOutput: boolean
+}
+
+/** A member reads a partition, from an assignment or seek to the next. */
+export class Pass {
+  /** Null until the first record shows where the group's offset was. */
+  fromOffset: number | null
+  readonly processed = new Set<number>()
+  /** Whether they come again depends on the outcome of a commit. */
+  readonly maybe = new Set<number>()
+  readonly running = new Set<number>()
+  /** For which the record was to blame, in the current `forEach`. */
+  readonly failures = new Map<number, number>()
+
+  constructor(fromOffset: number | null) {
+    this.fromOffset = fromOffset
+  }
+}
+
+export function nameOf({ partition, offset }: Place): string {
+  return `${partition}:${offset}`
+}
+
+export class Ledger {
+  readonly #trial: Trial
+  readonly #setup: ConsumerSetup
+  /** By partition and offset. */
+  readonly #entries = Array.from({ length: PARTITIONS }, () => new Map<number, Entry>())
+  readonly #committed = new Map<number, number>()
+  /** The first of each kind. */
+  readonly #anomalies = new Map<string, string>()
+
+  constructor(trial: Trial, setup: ConsumerSetup) {
+    this.#trial = trial
+    this.#setup = setup
+  }
+
+  get anomalies(): string[] {
+    return [...this.#anomalies.values()]
+  }
+
+  /** An assertion in a handler would only be one more failure of the application. */
+  expect(isTrue: boolean, anomaly: string): void {
+    const [kind = ''] = anomaly.split(':')
+    if (isTrue || this.#anomalies.has(kind)) return
+    this.#trial.log(`WRONG: ${anomaly}`)
+    this.#anomalies.set(kind, anomaly)
+  }
+
+  /** A record may be delivered before its producer has the response. */
+  written({ partition, offset, key }: Place & { readonly key: string | null }): void {
+    const entries = this.#entries[partition]!
+    if (!entries.has(offset)) entries.set(offset, { key, state: 'new', mayLackOutput: false })
+  }
+
+  /** Checks that the record is the next one of its partition, or with `isKeyed` of its key. */
+  delivered(place: Place, { pass, isKeyed }: { readonly pass: Pass; readonly isKeyed: boolean }): void {
+    const { partition, offset } = place
+    const { key } = this.#entry(place)
+    pass.fromOffset ??= offset
+    const isRepeated = offset < pass.fromOffset || pass.processed.has(offset) || pass.running.has(offset)
+    this.expect(!isRepeated, `delivered again: ${nameOf(place)}`)
+    for (const [earlier, entry] of this.#entries[partition]!) {
+      if (earlier >= offset || (isKeyed && (key === null || entry.key !== key))) continue
+      const isDone =
+        earlier < pass.fromOffset ? entry.state !== 'new' : pass.processed.has(earlier) || pass.maybe.has(earlier)
+      this.expect(isDone, `${isKeyed ? 'key out of order' : 'skipped'}: ${nameOf(place)} came before ${earlier}`)
+    }
+  }
+
+  processed(place: Place, { pass, hasOutput }: { readonly pass: Pass; readonly hasOutput: boolean }): void {
+    const entry = this.#entry(place)
+    entry.state = 'processed'
+    entry.mayLackOutput ||= !hasOutput
+    pass.processed.add(place.offset)
+  }
+
+  /** A transaction with the record is about to commit. */
+  committing(place: Place, pass: Pass): void {
+    const entry = this.#entry(place)
+    if (entry.state === 'new') entry.state = 'maybe'
+    pass.maybe.add(place.offset)
+  }
+
+  committed(place: Place): void {
+    const { partition, offset } = place
+    this.expect(offset <= this.firstNew(partition), `committed too early: ${nameOf(place)}`)
+    const before = this.#committed.get(partition) ?? 0
+    this.expect(this.#setup.seeks || offset >= before, `commit moved back: from ${before} to ${nameOf(place)}`)
+    this.#committed.set(partition, offset)
+  }
+
+  /** The first offset that no handler has processed; Infinity if there is none. */
+  firstNew(partition: number): number {
+    return Math.min(...this.#offsets(partition, (_, { state }) => state === 'new'))
+  }
+
+  /** The records that no handler has processed. */
+  unprocessed(): string[] {
+    return this.#entries.flatMap((_, partition) =>
+      this.#offsets(partition, (_offset, { state }) => state === 'new').map((offset) => nameOf({ partition, offset })),
+    )
+  }
+
+  /** The records that are still to come in this pass. */
+  restOf(partition: number, { fromOffset, processed, maybe }: Pass): string[] {
+    const isDue = (offset: number): boolean =>
+      fromOffset !== null && offset >= fromOffset && !processed.has(offset) && !maybe.has(offset)
+    return this.#offsets(partition, isDue).map((offset) => nameOf({ partition, offset }))
+  }
+
+  /** With transactions each record has one output, unless a seek has repeated it. A record whose last transaction failed is still due. */
+  checkOutput(values: readonly string[]): void {
+    if (this.#setup.commits !== 'transactions') return
+    const outputs = Map.groupBy(values, (value) => value)
+    for (const [partition, entries] of this.#entries.entries()) {
+      for (const [offset, { mayLackOutput }] of entries) {
+        const name = nameOf({ partition, offset })
+        const count = outputs.get(name)?.length ?? 0
+        this.expect(count > 0 || mayLackOutput || this.#isDue({ partition, offset }), `output lost: ${name}`)
+        this.expect(count <= 1 || this.#setup.seeks, `output repeated: ${name} is there ${count} times`)
+      }
+    }
+  }
+
+  #isDue(place: Place): boolean {
+    return this.#entry(place).state === 'maybe' && place.offset >= (this.#committed.get(place.partition) ?? 0)
+  }
+
+  #offsets(partition: number, isWanted: (offset: number, entry: Entry) => boolean): number[] {
+    return Array.from(this.#entries[partition]!).flatMap(([offset, entry]) => (isWanted(offset, entry) ? [offset] : []))
+  }
+
+  #entry({ partition, offset }: Place): Entry {
+    return this.#entries[partition]!.get(offset)!
+  }
+}

@@ -1,0 +1,188 @@
+/** One consumer of an application, from `join` to `leave`: how it reads, and what its handlers and timers do to it. */
+import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
+import type { GroupPartition } from '@ottla/client/consumer/group/membership.ts'
+import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
+import { DisposedError, ProducerFencedError } from '@ottla/client/errors.ts'
+import type { ApplicationOptions } from './application.ts'
+import { GROUP, INPUT, PARTITIONS } from './consumer-setup.ts'
+import { Handler } from './handler.ts'
+import { Pass } from './ledger.ts'
+
+const KEYS = 4
+const TIMER_MS_MAX = 300
+const RETRY_MS = 50
+
+export class Member {
+  readonly consumer: GroupConsumer
+  /** By partition. */
+  readonly passes: Map<number, Pass>
+  readonly #options: ApplicationOptions
+  readonly #handler: Handler
+  #reading = new AbortController()
+  #hasLeft = false
+  #isKeyed: boolean
+
+  static async join(options: ApplicationOptions): Promise<Member> {
+    const { setup, client, trial, host, random } = options
+    const passes = new Map<number, Pass>()
+    const end = (how: string, places: readonly GroupPartition[]): void => {
+      trial.log(`${host}: ${how} ${places.map(({ partition }) => partition)}`)
+      trial.count(`partitions ${how}`)
+      for (const { partition } of places) passes.delete(partition)
+    }
+    const consumer = await GroupConsumer.join(client, {
+      ...setup.protocol,
+      group: GROUP,
+      topics: [INPUT],
+      from: 'beginning',
+      isolation: 'read_committed',
+      autoCommit: setup.commits === 'auto' && { everyMs: 50 + random.below(1000) },
+      sessionTimeoutMs: 6000,
+      heartbeatIntervalMs: 500,
+      rebalanceTimeoutMs: 10_000,
+      ...(setup.hasSmallBuffer ? { bufferBytesMax: 200 } : {}),
+      onAssigned: (places) => {
+        trial.log(`${host}: assigned ${places.map(({ partition }) => partition)}`)
+        for (const { partition } of places) if (!passes.has(partition)) passes.set(partition, new Pass(null))
+      },
+      onRevoked: (places) => end('revoked', places),
+      onLost: (places) => end('lost', places),
+    })
+    return new Member(options, { consumer, passes })
+  }
+
+  private constructor(options: ApplicationOptions, joined: Pick<Member, 'consumer' | 'passes'>) {
+    this.#options = options
+    this.consumer = joined.consumer
+    this.passes = joined.passes
+    this.#isKeyed = options.setup.way === 'keys'
+    this.#handler = new Handler(options, this)
+  }
+
+  /** Whether no handler may begin. */
+  get isStopping(): boolean {
+    return this.#hasLeft || this.#reading.signal.aborted
+  }
+
+  get isKeyed(): boolean {
+    return this.#isKeyed
+  }
+
+  unprocessed(): string[] {
+    return Array.from(this.passes, ([partition, pass]) => this.#options.ledger.restOf(partition, pass)).flat()
+  }
+
+  /** Resolves when the consumer has left. */
+  async run(): Promise<void> {
+    void this.actRegularly()
+    while (!this.#hasLeft) {
+      this.#reading = new AbortController()
+      for (const pass of this.passes.values()) pass.failures.clear()
+      await this.#read(this.#reading.signal).catch(async (error: Error) => await this.#failed(error))
+    }
+    await this.consumer.leave()
+    await this.#handler.close()
+  }
+
+  async leave(): Promise<void> {
+    this.#log('leaves')
+    this.#options.trial.count('leave')
+    this.#hasLeft = true
+    await this.consumer.leave()
+  }
+
+  /** A timer of the application. One that a handler starts has the handler's async context. */
+  async actRegularly(): Promise<void> {
+    const { time, random, setup, calm } = this.#options
+    while (!this.#hasLeft && !calm.aborted) {
+      await time.sleep(1 + random.below(TIMER_MS_MAX))
+      if (setup.commitsInTimers && !this.#hasLeft) this.consumer.commit().catch(() => {})
+      void this.act()
+    }
+    this.consumer.resume()
+  }
+
+  /** Whether something happens that has a chance of one in so many. */
+  strikes(oneIn: number): boolean {
+    return !this.#options.calm.aborted && this.#options.random.below(oneIn) === 0
+  }
+
+  /** What a handler or timer may do. Returns a promise if it may wait for the result. */
+  act(): Promise<void> | undefined {
+    const { setup } = this.#options
+    if (this.#hasLeft) return undefined
+    if (setup.pauses && this.strikes(8)) return this.#pause()
+    if (setup.seeks && this.strikes(25)) return this.#seekBack()
+    if (!setup.leaves || !this.strikes(30)) return undefined
+    if (this.strikes(2)) return this.leave()
+    this.#log('stops reading')
+    this.#reading.abort(new Error('The application stops reading'))
+    return undefined
+  }
+
+  async #read(signal: AbortSignal): Promise<void> {
+    const { way, concurrency: partitions, attempts, hasDeadLetters } = this.#options.setup
+    const { consumer } = this
+    const handle = (records: ConsumerRecord[], context: HandlerContext | null) => this.#handler.handle(records, context)
+    const handleOne = (record: ConsumerRecord, context: HandlerContext) => handle([record], context)
+    const options = {
+      signal,
+      attempts,
+      concurrency: this.#isKeyed ? { keys: KEYS, partitions } : partitions,
+      backoff: { firstMs: 20, maxMs: 300 },
+      ...(hasDeadLetters ? { deadLetters: this.#handler.deadLetters } : {}),
+    }
+    if (way === 'records') for await (const record of consumer.records({ signal })) await handle([record], null)
+    else if (way === 'batches')
+      for await (const batch of consumer.batches({ signal })) await handle(batch.records(), null)
+    else if (way === 'forEachBatch')
+      await consumer.forEachBatch((batch, context) => handle(batch.records(), context), options)
+    else await consumer.forEach(handleOne, options)
+    this.#options.ledger.expect(this.#hasLeft, 'reading ended: the consumer was not closed')
+  }
+
+  async #failed(error: Error): Promise<void> {
+    const { setup, ledger, trial, time } = this.#options
+    this.#log(`reading fails: ${error.message}`)
+    ledger.expect(!(error instanceof DisposedError), 'rejected after leave: reading has to end without an error')
+    ledger.expect(error.name !== 'AssertionError' && !(error instanceof TypeError), `bug: ${error.message}`)
+    // Transactions are rejected with keys.
+    if (error instanceof RangeError && setup.commits === 'transactions') this.#isKeyed = false
+    if (error instanceof ProducerFencedError) trial.count('fenced')
+    // A loop that continued would count the record of its failed transaction as processed.
+    const mustRestart = error instanceof ProducerFencedError || (setup.isLoop && setup.commits === 'transactions')
+    await (mustRestart ? this.leave() : time.sleep(RETRY_MS))
+  }
+
+  async #pause(): Promise<void> {
+    const { random, time, trial } = this.#options
+    const some = random.below(2) === 0 ? undefined : this.consumer.assignment.filter(() => random.below(2) === 0)
+    this.#log(`pauses ${some?.map(({ partition }) => partition) ?? 'all'}`)
+    trial.count('pause')
+    this.consumer.pause(some)
+    // Handlers that wake in the same turn race with the resume.
+    await this.#handler.tick()
+    if (random.below(2) === 0) await time.sleep(random.below(TIMER_MS_MAX))
+    for (let count = random.below(8); count > 0; count--) await Promise.resolve()
+    this.consumer.resume(some)
+  }
+
+  /** To a record that is processed, or to the first one that is not. */
+  async #seekBack(): Promise<void> {
+    const { random, ledger, trial } = this.#options
+    const one = random.below(PARTITIONS + 1)
+    const some = this.consumer.assignment.filter(({ partition }) => one === PARTITIONS || partition === one)
+    const limits = some.map(({ partition, offset }) => Math.min(ledger.firstNew(partition), offset ?? 0))
+    if (some.length === 0 || some.some(({ partition }) => !this.passes.has(partition))) return
+    const offset = Math.max(0, Math.min(...limits) - random.below(8))
+    this.#log(`seeks to ${offset} in ${some.map(({ partition }) => partition)}`)
+    trial.count('seek')
+    for (const { partition } of some) this.passes.set(partition, new Pass(offset))
+    await this.consumer.seek(offset, some)
+  }
+
+  #log(line: string): void {
+    this.#options.trial.log(`${this.#options.host} ${line}`)
+  }
+}

@@ -1,0 +1,71 @@
+/** Bugs of the client's group consumer, as edits of the source text (bugs.ts). Pure data. */
+import type { PlantedBug } from './bugs.ts'
+
+const GROUP = 'client/src/consumer/group'
+const focus = 'consumers'
+
+export const CONSUMER_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'transaction-commits-other-partitions',
+    focus,
+    what: "With concurrency, a handler's transaction also has the offsets of other partitions, and moves them back",
+    edits: [
+      {
+        file: `${GROUP}/transaction-offsets.ts`,
+        from: 'return [call.offset]',
+        to: 'return this.#options.partitions.all.map((one) => (one === owned ? call.offset : one.uncommitted()))',
+      },
+    ],
+  },
+  {
+    name: 'transactions-by-key',
+    focus,
+    what: 'Transactions are accepted while records of one partition end out of order',
+    edits: [
+      { file: `${GROUP}/transaction-offsets.ts`, from: 'if (!isKeyed || given !== undefined) return', to: 'return' },
+    ],
+  },
+  {
+    name: 'batch-outlives-seek',
+    focus,
+    what: 'A batch that was taken before a seek still counts as processed',
+    edits: [
+      {
+        file: `${GROUP}/partition-progress.ts`,
+        from: "if (this.#lease !== null) this.#lease.state = 'void'\n    this.#generation++",
+        to: 'this.#generation++',
+      },
+    ],
+  },
+  {
+    name: 'timer-commits-running-record',
+    focus,
+    what: 'A commit from a timer that an earlier handler has set counts the record of the running handler',
+    edits: [
+      {
+        file: `${GROUP}/handlers.ts`,
+        from: 'const isShared: boolean = this.#sharesContext && caller !== null',
+        to: 'const isShared: boolean = caller !== null',
+      },
+      { file: `${GROUP}/handlers.ts`, from: 'caller.isExclusive = !isShared', to: '' },
+    ],
+  },
+  {
+    name: 'record-blamed-for-client-errors',
+    focus,
+    what: 'A good record becomes a dead letter when the producer is fenced or the group rebalances',
+    edits: [{ file: `${GROUP}/retries.ts`, from: 'const blame = blameOf(error)', to: "const blame = 'record'" }],
+  },
+  {
+    name: 'keys-ignore-interrupt',
+    focus,
+    what: 'A record that waits for its key begins after a stop, or after a pause has skipped an earlier one',
+    edits: [
+      {
+        file: `${GROUP}/keyed-handling.ts`,
+        from: '!this.#delivery.isOpen',
+        to: "this.#delivery.lease.state === 'void' || this.#delivery.progress.isPaused",
+      },
+    ],
+  },
+]
