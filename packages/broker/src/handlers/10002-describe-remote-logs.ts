@@ -35,6 +35,6 @@ function describe({ index: partition, log, remote }: Partition): Response['parti
     localBytes: log.bytes,
     remoteBytes: remote?.isKnown === true ? figures!.bytes : -1,
     waitingBytes: figures?.waitingBytes ?? 0,
-    error: remote === null ? STORELESS : (remote.trouble?.message ?? null),
+    error: remote === null ? STORELESS : ((remote.reader.missing?.error ?? remote.trouble)?.message ?? null),
   }
 }

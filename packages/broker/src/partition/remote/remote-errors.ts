@@ -2,6 +2,7 @@
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
 import { ManifestError } from '../../log/remote/manifest.ts'
+import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 import { LeaseError } from './store-lease.ts'
@@ -16,6 +17,9 @@ const UNUSABLE =
 
 const GAP =
   'Records of a partition are in neither tier: consumers stop there, and nothing more is uploaded. Check "object.store", and restore the objects or the manifest. If they are lost, delete the records below endOffset'
+
+const MISSING =
+  'The object of a segment does not exist: consumers stop at firstOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
 
 /** Offsets of the partition are in neither tier. */
 export class GapError extends RemoteLogError {}
@@ -36,6 +40,14 @@ export class RemoteErrors {
     this.#report('error', GAP, range)
     return new GapError(
       `The object store has no manifest of "${nameOf(this.#partition)}" that lists the offsets from ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
+    )
+  }
+
+  /** Logs the loss, and returns the error for the caller. */
+  missing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
+    this.#report('error', MISSING, { firstOffset, endOffset, key })
+    return new RemoteLogError(
+      `The object with the offsets from ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" does not exist: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
     )
   }
 

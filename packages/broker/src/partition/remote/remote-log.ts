@@ -124,7 +124,7 @@ export class RemoteLog implements RemoteRecords {
       ...this.#sizes.of(partition, knownSegments),
       ...{ quarantinedObjects, quarantinedBytes },
       waitingForRoom: partition.isLeader && hasFailed(trouble, 'full') ? 1 : 0,
-      missingOffsets: partition.isLeader ? this.#missingOffsets : 0,
+      missingOffsets: partition.isLeader ? this.#missingOffsets + (this.reader.missing?.offsets ?? 0) : 0,
     }
   }
 

@@ -24,6 +24,7 @@ export interface ReaderHost {
   readonly parts: RemoteParts
   readonly traffic: RemoteTraffic
   readonly errors: RemoteErrors
+  readonly knownSegments: readonly RemoteSegment[] | null
   readonly segments: ListSegments
   readonly readable: ListSegments
   keyOf(name: string): string
@@ -38,12 +39,29 @@ export class RemoteReader implements RemoteReads {
   /** Where it was necessary to read them. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
 
+  /** The last segment whose object a read has not found. */
+  #missing: { readonly segment: RemoteSegment; readonly error: RemoteLogError } | null = null
+
   /** `readOwn`: as `Log.read`, with the records themselves where the log has references. */
   constructor(host: ReaderHost, { readOwn }: { readonly readOwn: Log['read'] }) {
     this.#host = host
     this.#partition = host.partition
     this.#parts = host.parts
     this.#readOwn = readOwn
+  }
+
+  /** See `RemoteReads`. */
+  get missing(): RemoteReads['missing'] {
+    if (this.#missing === null || !this.#isNeeded(this.#missing.segment)) return null
+    const { segment, error } = this.#missing
+    return { offsets: segment.endOffset - Math.max(segment.startOffset, this.#partition.logStartOffset), error }
+  }
+
+  /** Only the leader knows for certain that retention has not deleted it. */
+  #isNeeded({ name, endOffset }: RemoteSegment): boolean {
+    const { isLeader, logStartOffset } = this.#partition
+    const listed = segmentFrom(this.#host.knownSegments ?? [], endOffset - 1)
+    return isLeader && endOffset > logStartOffset && listed?.name === name
   }
 
   /**
@@ -88,11 +106,22 @@ export class RemoteReader implements RemoteReads {
       if (segment === undefined || from >= ownStart) return await this.#readOwn({ ...request, offset: from })
       const maxOffset = Math.min(request.maxOffset, segment.endOffset)
       if (from >= request.maxOffset) return EMPTY_LEASE
-      const opened = await this.#open(segment)
-      const lease = await readSegment(opened, { ...request, offset: from, maxOffset }, this.#parts.openSegments)
+      const lease = await this.#readFrom(segment, { ...request, offset: from, maxOffset })
       const isPast = lease === null || (lease === EMPTY_LEASE && request.minOneBatch)
       if (!isPast) return lease
       offset = segment.endOffset
+    }
+  }
+
+  async #readFrom(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
+    try {
+      const lease = await readSegment(await this.#open(segment), request, this.#parts.openSegments)
+      if (this.#missing?.segment.name === segment.name) this.#missing = null
+      return lease
+    } catch (error) {
+      if (!hasFailed(error, 'absent') || !this.#isNeeded(segment)) throw error
+      this.#missing = { segment, error: this.#host.errors.missing(segment, this.#host.keyOf(segment.name)) }
+      throw this.#missing.error
     }
   }
 

@@ -99,6 +99,8 @@ export interface LogDoubt {
 
 /** Rejects as `RemoteRecords`. */
 export interface RemoteReads {
+  /** For the leader: a listed segment whose object a consumer needs, and the store does not have. */
+  readonly missing: { readonly offsets: number; readonly error: Error } | null
   /** As `Log.read`, from an offset below the start of the log. LATE_LEASE: the object store needs longer. */
   read(request: ReadRequest): Promise<ReadLease>
   /** As `Log.abortedTransactions`, for records that were read here. */
