@@ -27,7 +27,8 @@ export interface Expected {
 /** Returns what the command prints, errors included. The command must end with the expected exit code. */
 export type OttlaCommand = (args: readonly string[], expected?: Expected) => Promise<string>
 
-export function ottlaAt(bootstrap: string): OttlaCommand {
+/** Null for commands that need no broker. */
+export function ottlaAt(bootstrap: string | null): OttlaCommand {
   return async (
     args,
     { code: expectedCode = 0, file = '', isHasty = false, losesAnswer = false, files = {}, onOutput = () => {} } = {},
@@ -58,7 +59,7 @@ export function ottlaAt(bootstrap: string): OttlaCommand {
     const disk = new MemoryDisk()
     for (const [path, text] of Object.entries(files)) disk.replaceFile(path, Buffer.from(text))
     const context = { streams, clock: systemClock, disk, signal, openClient: open }
-    const code = await runCommand([...args, '--bootstrap', bootstrap], context)
+    const code = await runCommand(bootstrap === null ? args : [...args, '--bootstrap', bootstrap], context)
     const text = Buffer.concat(out).toString()
     assert.equal(code, expectedCode, `ottla ${args.join(' ')}: ${text}`)
     return text

@@ -36,6 +36,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [LIBRDKAFKA, 'a C compiler for --power'],
   },
   {
+    name: 'disaster',
+    path: 'objects/disaster-run.ts',
+    usage: '',
+    summary: 'Three brokers lose all disks and metadata; a new cluster attaches the bucket',
+    needs: ['etcd', 'kcat', 'SeaweedFS'],
+  },
+  {
     name: 'diskless',
     path: 'objects/diskless.ts',
     usage: '[--seconds 60] [--partitions 12] [--megabytes 500]',

@@ -22,7 +22,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
   cli: {
     imports: ['base', 'client'],
     only: {
-      broker: ['log/inspection/dump.ts', 'log/inspection/verify.ts'],
+      broker: ['bucket/bucket.ts', 'configured-objects.ts', 'log/inspection/dump.ts', 'log/inspection/verify.ts'],
       console: [
         'api.ts',
         'server/cluster-memory.ts',
@@ -113,6 +113,7 @@ const BROKER: readonly BrokerPart[] = [
   { path: 'security/', name: 'security', level: 1 },
   { path: 'quotas/', name: 'quotas', level: 1 },
   { path: 'partition/', name: 'partition', level: 2, connects: true },
+  { path: 'bucket/', name: 'bucket', level: 3 },
   { path: 'coordinator/', name: 'coordinator', level: 3, connects: true },
   { path: 'share/', name: 'share', level: 3 },
   { path: 'telemetry/', name: 'telemetry', level: 3 },

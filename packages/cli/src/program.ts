@@ -21,6 +21,7 @@ import { EXIT_CODES_HELP } from './exit-codes.ts'
 import { FORMAT_HELP } from './format.ts'
 import { CLUSTERS_HELP } from './named-clusters.ts'
 import { addAcl } from './program-acl.ts'
+import { addBucket } from './program-bucket.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addLink } from './program-link.ts'
 import { addQuota } from './program-quota.ts'
@@ -72,6 +73,7 @@ export function buildProgram(runner: Runner): Command {
   addCluster(program, run)
   addBroker(program, run)
   addLink(program, run)
+  addBucket(program, run)
   addAcl(program, run)
   addQuota(program, run)
   addTelemetry(program, run)

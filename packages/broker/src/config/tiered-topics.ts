@@ -1,4 +1,4 @@
-/** The rules of Kafka for the settings of tiered storage of one topic (KIP-405, KIP-950, KIP-1241). Pure. */
+/** The rules for the settings of tiered storage of one topic: those of Kafka (KIP-405, KIP-950, KIP-1241), and the attachment of objects. Pure. */
 import type { BrokerConfig } from './broker-config.ts'
 import type { TopicConfig } from './topic-config.ts'
 
@@ -70,4 +70,30 @@ export function isDiskless(configs: Values): boolean {
 
 function isTrue(configs: Values, name: string): boolean {
   return configs.get(name)?.trim().toLowerCase() === 'true'
+}
+
+/**
+ * With this, `ottla bucket attach` creates a topic whose objects it has put into the object store before. The value is
+ * `<topic id>:<leader epoch>`. It is an argument of CreateTopics, and no setting: the controller does not store it, and an earlier release
+ * rejects it as unknown.
+ */
+export const ATTACHMENT = 'attach.objects'
+
+export interface Attachment {
+  readonly topicId: string
+  /** The first epoch of all partitions. It is above 0 and all epochs in the objects, so each leader reads its manifest before it appends. */
+  readonly leaderEpoch: number
+}
+
+/** The id is canonical base64url of 16 bytes that are not all zero. The epoch leaves room for a billion more. */
+const VALUE = /^(?!A{22})(\w[\w-]{20}[AQgw]):([1-9]\d{0,8})$/
+
+export function formatAttachment({ topicId, leaderEpoch }: Attachment): string {
+  return `${topicId}:${leaderEpoch}`
+}
+
+/** Null if the text is not valid. */
+export function parseAttachment(text: string): Attachment | null {
+  const [, topicId, leaderEpoch] = VALUE.exec(text) ?? []
+  return topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch) }
 }

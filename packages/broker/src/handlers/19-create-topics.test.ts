@@ -104,6 +104,13 @@ test('only who may alter the settings of the cluster makes a mirror of a topic o
   assert.deepEqual(errorsOf((await ask(broker, 7, asked.slice(0, 1))).topics), ['INVALID_CONFIG'])
 })
 
+test('only who may alter the settings of the cluster attaches objects to a new topic', async () => {
+  await using broker = await oneBroker()
+  const asked = [topic('salaries', { configs: [{ name: 'attach.objects', value: 'BBBBBBBBBBBBBBBBBBBBBA:1' }] })]
+  const { topics } = await ask(broker, 7, asked, { denied: [['alterConfigs', 'cluster', 'kafka-cluster']] })
+  assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED'])
+})
+
 test('validation answers as creation would, and creates nothing', async () => {
   await using broker = await oneBroker()
   const { topics } = await ask(broker, 7, [topic('a')], { validateOnly: true })

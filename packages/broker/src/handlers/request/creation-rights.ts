@@ -1,4 +1,5 @@
 /** Who may create which topic. Asked by the broker that has the client's request, and again by the controller for a forwarded one. */
+import { ATTACHMENT } from '../../config/tiered-topics.ts'
 import type { CreateTopic } from '../../metadata/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'
@@ -8,7 +9,8 @@ export function mayCreateTopic(
   { name, configs }: Pick<CreateTopic, 'name' | 'configs'>,
 ): boolean {
   // A mirror has the records that the login of its link may read in the other cluster, also if the link copies other topics.
-  const isMirror = configs.some((setting) => setting.name === 'mirror.link')
-  if (isMirror && !access.authorize('alterConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) return false
+  // An attached topic has the records of whichever folder of the object store it names.
+  const hasRecords = configs.some((setting) => setting.name === 'mirror.link' || setting.name === ATTACHMENT)
+  if (hasRecords && !access.authorize('alterConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) return false
   return access.authorize('create', 'cluster', CLUSTER_RESOURCE_NAME) || access.authorize('create', 'topic', name)
 }

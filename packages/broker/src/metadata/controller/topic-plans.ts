@@ -3,6 +3,7 @@
  * need only the request (duplicate names, permissions).
  */
 import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ATTACHMENT, type Attachment, parseAttachment } from '../../config/tiered-topics.ts'
 import {
   type BrokerConfig,
   isDiskless,
@@ -103,7 +104,9 @@ function planCreateTopic(
   context: PlanningContext & { taken: ReadonlyMap<string, string> },
 ): Plan<CreatedTopic> {
   checkNewName(image, command.name, context)
-  const own = newConfigs(command, context.config)
+  const settings = command.configs.filter(({ name }) => name !== ATTACHMENT)
+  const own = newConfigs({ ...command, configs: settings }, context.config)
+  const attachment = attachmentOf(image, command, own)
   checkLinkExists(image, own)
   checkTiering(image, { before: new Map(), after: own }, context.config)
   const isManual = command.assignments.length > 0
@@ -113,14 +116,29 @@ function planCreateTopic(
     isManual || command.replicationFactor !== -1
       ? own
       : withDefaultMinInSync(own, { config: context.config, replicas: replicationFactor })
-  const id = context.newTopicId()
+  const { topicId: id, leaderEpoch } = attachment ?? { topicId: context.newTopicId(), leaderEpoch: 0 }
   const rules = electionRules(image, context.config)({ id, configs })
-  const partitions = assignments.map((replicas, index) => createdPartition(index, replicas, rules))
+  const partitions = assignments.map((replicas, index) => ({
+    ...createdPartition(index, replicas, rules),
+    leaderEpoch,
+  }))
   charge(context.bill, partitions.length)
   return {
     sets: creation({ id, name: command.name, configs, partitions }),
     success: { id, partitionCount: partitions.length, replicationFactor, configs },
   }
+}
+
+/** Null for an ordinary topic. */
+function attachmentOf(image: MetadataImage, command: CreateTopic, own: ReadonlyMap<string, string>): Attachment | null {
+  const setting = command.configs.find(({ name }) => name === ATTACHMENT)
+  if (setting === undefined) return null
+  const attachment = parseAttachment(setting.value ?? '')
+  if (attachment === null || !isTieringWanted(own)) {
+    throw new ProtocolError('INVALID_CONFIG', `${ATTACHMENT} is reserved for "ottla bucket attach"`)
+  }
+  if (!image.topicsById.has(attachment.topicId)) return attachment
+  throw new ProtocolError('TOPIC_ALREADY_EXISTS', `A topic with the id ${attachment.topicId} already exists.`)
 }
 
 function checkNewName(

@@ -1,0 +1,88 @@
+/** `ottla bucket` with a directory as the object store: its output, its exit codes, and what it rejects. */
+import assert from 'node:assert/strict'
+import { globSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin.ts'
+import { openClient } from '@ottla/client/client.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { BrokerProcess } from './broker-process.ts'
+import { waitUntil } from './groups/wait-until.ts'
+import { ottlaAt } from './ottla-command.ts'
+import { TempDirectory } from './temp-directory.ts'
+
+function startOn(objects: string, dataDir: string): Promise<BrokerProcess> {
+  mkdirSync(objects)
+  const settings = [
+    'remote.log.storage.system.enable=true',
+    `object.store=file://${objects}`,
+    'remote.log.manager.task.interval.ms=100',
+  ]
+  return BrokerProcess.start({ dataDir, args: settings.flatMap((setting) => ['--set', setting]) })
+}
+
+/** Leaves the topic `orders` with an object for each of the offsets 0 to 3. */
+async function fill(directory: TempDirectory): Promise<void> {
+  await using broker = await startOn(directory.of('old'), directory.of('old-data'))
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await createTopics(client, [
+    { name: 'orders', configs: { 'remote.storage.enable': 'true', 'segment.bytes': '1048576' } },
+  ])
+  await using producer = new Producer(client)
+  for (let at = 0; at < 5; at++) await producer.send('orders', { value: `${at}`.padEnd(600_000) })
+  await waitUntil('the uploads', async () => {
+    const [manifest, descriptor] = ['*/manifest.ndjson', 'topic.json'].map(
+      (name) => globSync(directory.of(`old/*/*/${name}`))[0],
+    )
+    const isDone =
+      descriptor !== undefined && manifest !== undefined && readFileSync(manifest, 'utf8').includes('"segments":4')
+    return isDone ? { found: true } : { missing: 'segments' }
+  })
+}
+
+test('a damaged object store without names is verified, rebuilt, and attached from another store', async () => {
+  using directory = new TempDirectory('bucket')
+  await fill(directory)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'))
+  const [ottla, offline] = [ottlaAt(broker.bootstrap), ottlaAt(null)]
+  const [old, store] = [`file://${directory.of('old')}`, `file://${directory.of('new')}`]
+  const attach = ['bucket', 'attach', store, '--from', old]
+  const files = (pattern: string): string[] => globSync(directory.of(`old/*/*/${pattern}`)).sort()
+  const [{ name, topicId, clusterId }] = JSON.parse(await offline(['bucket', 'list', old, '--json']))
+  assert.equal(name, 'orders')
+  await offline(['bucket', 'verify', 'old'], { code: 2 })
+  await offline(['bucket', 'verify', store], { code: 4 })
+  await offline(['bucket', 'verify', old, '--topic', 'other'], { code: 4 })
+
+  await ottla(['topic', 'create', 'orders'])
+  assert.match(await ottla(attach, { code: 5 }), /already has another topic "orders"/)
+  assert.match(await ottla([...attach, '--topic', 'orders', '--as', 'copy', '--dry-run']), /^copy: would be attached/)
+  assert.deepEqual(globSync(directory.of('new/*/*/attach.json')), [])
+
+  for (const path of [...files('0/manifest.ndjson'), ...files('topic.json')]) rmSync(path)
+  assert.match(await offline(['bucket', 'verify', old], { code: 1 }), /offsets 0 to 3: the manifest is missing/)
+  const [quarantined] = JSON.parse(await offline(['bucket', 'quarantine', old, '--json']))
+  assert.deepEqual([quarantined.startOffset, quarantined.endOffset], [0, 1])
+  assert.match(await offline(['bucket', 'rebuild', old]), /^Rebuilt .*-0: 4 segments, offsets 0 to 3\n$/)
+  assert.match(await offline(['bucket', 'verify', old, '--deep']), /4 segments, .*: 0 problems/)
+
+  rmSync(files('0/*.segment')[1]!)
+  assert.match(
+    await offline(['bucket', 'verify', old], { code: 1 }),
+    /^missing: .*offsets 1 to 1: .*\n.*\n.*--skip-lost/,
+  )
+  await offline(['bucket', 'rebuild', old], { code: 1 })
+  assert.match(await ottla(attach, { code: 1 }), /no names for these topics/)
+  await ottla([...attach, '--topic', topicId, '--as', 'copy'], { code: 2 })
+  const named = [...attach, '--cluster', clusterId, '--topic', topicId, '--as', 'copy', '--partitions', '1']
+  assert.match(await ottla(named, { code: 1 }), /no object has offsets 1 to 1/)
+  assert.match(await ottla([...named, '--skip-lost']), /offsets 0 to 3, .*; lost: offsets 1 to 1/)
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  const read = async (topic: string) => (await readValues(client, topic)).map((value) => value.trimEnd())
+  assert.deepEqual(await read('copy'), ['0', '2', '3'])
+
+  const key = globSync('*/*/0/*.segment', { cwd: directory.of('new') }).sort()[2]!
+  await ottla(['bucket', 'restore', store, `${key}x`, '--as', 'one'], { code: 4 })
+  await ottla(['bucket', 'restore', store, key, '--as', 'one'])
+  assert.deepEqual(await read('one'), ['2'])
+})

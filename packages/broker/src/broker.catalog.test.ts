@@ -1,0 +1,90 @@
+/** What a whole broker keeps in the object store so that the store alone is enough: names, settings, and merged diskless records. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
+import { type BucketAccess, listClusters, listTopics, readPartition, type StoredTopic } from './bucket/bucket.ts'
+import { batchOf, produceOne, StillWorld } from './testing/still-world.ts'
+import { alterBrokers, alterTopic, openTieredBroker, TIERED_BROKER } from './testing/tiered-broker.ts'
+
+const TIERED = { 'remote.storage.enable': 'true' }
+const MINUTE_MS = 60_000
+
+function accessOf({ objects: store, time }: StillWorld): BucketAccess {
+  return { store, clock: time, timers: time, random: seededRandom(3), signal: new AbortController().signal }
+}
+
+async function storedAfter(world: StillWorld, delayMs: number): Promise<StoredTopic[]> {
+  await world.time.run(delayMs)
+  const access = accessOf(world)
+  return await listTopics(access, (await listClusters(access))[0]!)
+}
+
+test('the descriptor of a topic without records follows its partitions, its settings and the defaults of the cluster', async () => {
+  await using opened = await openTieredBroker()
+  const { world, client } = opened
+  await world.createTopic(client, 'plain')
+  const shape = async () => {
+    return (await storedAfter(world, 3000)).map(({ state, descriptor }) => {
+      const { name, partitions, configs, defaults } = descriptor!
+      return [name, state, partitions, configs['max.message.bytes'], defaults['retention.ms']]
+    })
+  }
+  assert.deepEqual(await shape(), [['t', 'active', 1, undefined, '604800000']])
+  await client.ask(CreatePartitions, 3, {
+    topics: [{ name: 't', count: 3, assignments: null }],
+    timeoutMs: 1000,
+    validateOnly: false,
+  })
+  await alterTopic(client, { 'max.message.bytes': '5000' })
+  assert.deepEqual(await shape(), [['t', 'active', 3, '5000', '604800000']])
+  await alterBrokers(client, { 'log.retention.ms': '-1' })
+  assert.deepEqual(await shape(), [['t', 'active', 3, '5000', '-1']])
+  await alterTopic(client, { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
+  assert.deepEqual(await shape(), [['t', 'removed', 3, '5000', '-1']])
+})
+
+test('a deleted topic is marked as removed although its objects cannot be deleted', async (t) => {
+  await using opened = await openTieredBroker()
+  const { world, client } = opened
+  const [old] = await storedAfter(world, 3000)
+  t.mock.method(world.objects, 'delete', () => Promise.reject(new ObjectStoreError('No', 'denied')))
+  await client.ask(DeleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
+  const topicId = await world.createTopic(client, 't', { configs: TIERED })
+  const states = (await storedAfter(world, 3000)).map((topic) => [topic.topicId, topic.state])
+  assert.deepEqual(Object.fromEntries(states), { [old!.topicId]: 'removed', [topicId]: 'active' })
+})
+
+test('a descriptor is written after an outage, and again after its loss, but not while nothing changes', async (t) => {
+  await using opened = await openTieredBroker({ settings: { 'remote.log.manager.task.interval.ms': '30000' } })
+  const { world, client } = opened
+  await world.time.run(3000)
+  const failing = t.mock.method(world.objects, 'put', () => Promise.reject(new ObjectStoreError('Down', 'unavailable')))
+  await alterTopic(client, { 'retention.ms': '5' })
+  await world.time.run(3000)
+  failing.mock.restore()
+  const [topic] = await storedAfter(world, MINUTE_MS)
+  assert.equal(topic!.descriptor!.configs['retention.ms'], '5')
+  assert.deepEqual(await storedAfter(world, 61 * MINUTE_MS), [topic])
+  await world.objects.delete([`${topic!.clusterId}/${topic!.topicId}/topic.json`])
+  assert.equal((await storedAfter(world, 61 * MINUTE_MS))[0]!.descriptor!.name, 't')
+})
+
+for (const restarts of [false, true]) {
+  test(`a single diskless record is in a manifest within 12 minutes${restarts ? ', also after a restart' : ''}`, async () => {
+    const { 'object.store': store, 'remote.log.storage.system.enable': enable } = TIERED_BROKER
+    const first = await StillWorld.start({
+      settings: { 'object.store': store!, 'remote.log.storage.system.enable': enable! },
+    })
+    await first.createTopic(await first.connect(), 't', { configs: { ...TIERED, 'diskless.enable': 'true' } })
+    await first.time.run(45_000)
+    assert.equal((await first.time.until(produceOne(await first.connect({ isPatient: true }), batchOf()))).errorCode, 0)
+    await first.time.run(9 * MINUTE_MS)
+    await using world = restarts ? await first.restart() : first
+    const [topic] = await storedAfter(world, 3 * MINUTE_MS)
+    const { manifest } = await readPartition(accessOf(world), { ...topic!, partition: 0 })
+    assert.equal(manifest?.segments.at(-1)?.endOffset, 1)
+  })
+}

@@ -1,0 +1,58 @@
+/** How the bucket commands reach an object store, and the reads that they share. */
+import type { ObjectEntry, ObjectStore } from '@ottla/base/objects/object-store.ts'
+import type { Random } from '@ottla/base/random.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Timers } from '@ottla/base/time/timers.ts'
+import { ManifestObjects } from '../log/remote/manifest-objects.ts'
+
+export interface BucketAccess {
+  readonly store: ObjectStore
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly random: Random
+  readonly signal: AbortSignal
+}
+
+/** The objects do not allow what was asked for. */
+export class BucketError extends Error {
+  override readonly name = 'BucketError'
+}
+
+/** All objects below the prefix, by the rest of their keys. */
+export async function objectsIn({ store, signal }: BucketAccess, prefix: string): Promise<Map<string, ObjectEntry>> {
+  const objects = new Map<string, ObjectEntry>()
+  for (let after = prefix; ; ) {
+    signal.throwIfAborted()
+    const page = await store.list(prefix, { after, signal })
+    if (page.length === 0) return objects
+    for (const entry of page) objects.set(entry.key.slice(prefix.length), entry)
+    after = page.at(-1)!.key
+  }
+}
+
+/** An object, to be read like a file. */
+export function objectFile({ store, signal }: BucketAccess, key: string) {
+  return {
+    async read(into: Uint8Array, position: number): Promise<number> {
+      signal.throwIfAborted()
+      if (into.length === 0) return 0
+      const { content } = await store.get(key, { position, bytesMax: into.length, signal })
+      into.set(content)
+      return content.length
+    },
+  }
+}
+
+export async function objectPart(
+  access: BucketAccess,
+  { key, position, bytes }: { readonly key: string; readonly position: number; readonly bytes: number },
+): Promise<Buffer> {
+  const into = Buffer.alloc(bytes)
+  return into.subarray(0, await objectFile(access, key).read(into, position))
+}
+
+/** Writes no new chapters, which every release can read. The leader adds them with its next writes. */
+export function manifestsIn(access: BucketAccess, prefix: string): ManifestObjects {
+  const chapterSegments = (): number => Number.POSITIVE_INFINITY
+  return new ManifestObjects({ ...access, keyOf: (name) => prefix + name, chapterSegments })
+}

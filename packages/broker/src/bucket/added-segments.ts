@@ -1,0 +1,106 @@
+/** The small segments that the bucket commands add to a partition: in place of lost offsets, and for the end of transactions. */
+import { bytesSource } from '@ottla/base/objects/object-store.ts'
+import { randomUuid } from '@ottla/base/random.ts'
+import { emptiedBatch } from '@ottla/protocol/records/batch.ts'
+import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
+import { isSnapshot, storedProducers } from '../log/producers/producer-state.ts'
+import { segmentName } from '../log/remote/object-names.ts'
+import { epochsBetween, type RemoteSegment, segmentFrom } from '../log/remote/remote-segments.ts'
+import { parseAbortedTransactions } from '../log/segment/transaction-index.ts'
+import { type BucketAccess, objectPart } from './access.ts'
+import { type OffsetRange, type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
+
+export interface AddedSegment {
+  readonly segment: RemoteSegment
+  readonly content: Buffer
+}
+
+/** A segment without records, which consumers pass as they pass what compaction has removed. */
+export function fillerFor(
+  { random }: BucketAccess,
+  { partition, range }: { readonly partition: RecoveredPartition; readonly range: OffsetRange },
+): AddedSegment {
+  const { startOffset, endOffset } = range
+  const listed = partition.folder.manifest?.segments ?? []
+  const before = partition.segments.findLast((one) => one.endOffset <= startOffset)
+  const known = [...(before?.epochs ?? []), ...listed.flatMap((one) => (one.endOffset > startOffset ? one.epochs : []))]
+  const epochs = epochsBetween(known, range).filter(({ epoch }, at, all) => epoch !== all[at - 1]?.epoch)
+  const builder = new BatchBuilder()
+  builder.append({ timestampMs: -1, key: null, value: null })
+  const batch = builder.build({ baseOffset: endOffset - 1, leaderEpoch: epochs.at(-1)?.epoch ?? -1 })
+  const lost = segmentFrom(listed, startOffset)
+  const leaderEpoch = Math.max(before ? writerEpochOf(before) : 0, epochs.at(-1)?.epoch ?? 0)
+  const entry = { ...range, epochs, retentionTimeMs: (before ?? lost)?.retentionTimeMs ?? 0 }
+  return segmentOf(emptiedBatch(batch), { ...entry, leaderEpoch, random: randomUuid(random) })
+}
+
+/**
+ * The markers of the transactions that have records in the last segment's history, and end after it. A segment is uploaded only when all of
+ * them are decided, and it lists those that were aborted. So the others were committed. Null if there are none.
+ */
+export async function closingMarkers(
+  access: BucketAccess,
+  { folder, segments, endOffset }: RecoveredPartition,
+): Promise<AddedSegment | null> {
+  const last = segments.at(-1)
+  if (last === undefined || last.endOffset < endOffset) return null
+  const { sizes, retentionTimeMs } = last
+  const key = folder.prefix + last.name
+  const position = sizes.log + sizes.offsetIndex + sizes.timeIndex
+  const tail = await objectPart(access, { key, position, bytes: sizes.aborted + sizes.producers })
+  const entries = parseAbortedTransactions(tail.subarray(0, sizes.aborted), key)
+  const aborted = new Set(
+    entries.filter((one) => one.firstOffset < endOffset && one.lastOffset >= endOffset).map((one) => one.producerId),
+  )
+  const snapshot = tail.subarray(sizes.aborted)
+  const open = new Map(Array.from(aborted, (producerId) => [producerId, { producerEpoch: 0, coordinatorEpoch: 0 }]))
+  for (const { producerId, producerEpoch, coordinatorEpoch, currentTxnFirstOffset } of isSnapshot(snapshot)
+    ? storedProducers(snapshot)
+    : []) {
+    if (currentTxnFirstOffset >= 0)
+      open.set(producerId, { producerEpoch, coordinatorEpoch: Math.max(0, coordinatorEpoch) })
+  }
+  if (open.size === 0) return null
+  const range = { startOffset: endOffset, endOffset: endOffset + open.size }
+  const epochs = epochsBetween(last.epochs, range)
+  const markers = Array.from(open, ([producerId, producer], at) => {
+    const place = { baseOffset: endOffset + at, leaderEpoch: epochs[0]?.epoch ?? -1, timestampMs: -1 }
+    return Buffer.from(
+      buildEndTransactionBatch({ commit: !aborted.has(producerId), producerId, ...producer, ...place }),
+    )
+  })
+  const naming = { leaderEpoch: writerEpochOf(last), random: randomUuid(access.random) }
+  return segmentOf(Buffer.concat(markers), { ...range, epochs, retentionTimeMs, ...naming })
+}
+
+/** The batches have no timestamps, and are too few for an index. */
+function segmentOf(
+  content: Buffer,
+  options: OffsetRange & Pick<RemoteSegment, 'epochs' | 'retentionTimeMs'> & { leaderEpoch: number; random: string },
+): AddedSegment {
+  const { leaderEpoch, random, ...given } = options
+  const sizes = { log: content.length, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
+  const entry = { ...given, baseOffset: given.startOffset, maxTimestamp: -1, sizes }
+  return { segment: { name: segmentName(entry, { leaderEpoch, random }), ...entry }, content }
+}
+
+/** Stores the added segments below the prefix, and returns them with the others in the order of the offsets. */
+export async function storeAdded(
+  { store, signal }: BucketAccess,
+  options: {
+    readonly prefix: string
+    readonly added: readonly AddedSegment[]
+    readonly others: readonly RemoteSegment[]
+  },
+): Promise<RemoteSegment[]> {
+  const { prefix, added, others } = options
+  for (const { segment, content } of added) await store.put(prefix + segment.name, bytesSource(content), { signal })
+  return [...others, ...added.map(({ segment }) => segment)].sort((left, right) => left.startOffset - right.startOffset)
+}
+
+/** The highest leader epoch that the objects of the partition know. */
+export function latestEpochOf({ folder, segments }: RecoveredPartition): number {
+  const latest = (max: number, one: RemoteSegment): number =>
+    Math.max(max, writerEpochOf(one), one.epochs.at(-1)?.epoch ?? 0)
+  return segments.reduce(latest, folder.manifest?.leaderEpoch ?? 0)
+}

@@ -1,0 +1,288 @@
+/** What `ottla bucket` finds in, and does to, the objects that a whole broker has written. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
+import { batchBaseOffset, batchesIn, batchRecordCount, endOffsetOf } from '@ottla/protocol/records/batch.ts'
+import { segmentName } from '../log/remote/object-names.ts'
+import { segmentsBelow, segmentsFrom } from '../log/remote/remote-segments.ts'
+import type { RawClient } from '../testing/raw-client.ts'
+import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
+import { openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
+import { manifestsIn, objectPart } from './access.ts'
+import {
+  ATTACHMENT,
+  type BucketAccess,
+  formatAttachment,
+  listClusters,
+  listTopics,
+  needsRebuild,
+  quarantinedIn,
+  quarantinedRecords,
+  type RecoveredPartition,
+  readPartition,
+  rebuildManifest,
+  recoverPartition,
+  stagedTopics,
+  stagePartition,
+  stageTopic,
+  verifyPartition,
+} from './bucket.ts'
+import { chainOf } from './segment-chain.ts'
+
+const TIERED = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
+
+/** Without other `configs`, the offsets 0 to 5 have an object each. */
+async function filled({
+  configs = TIERED,
+  count = 7,
+  bytes = 600,
+}: {
+  configs?: Settings
+  count?: number
+  bytes?: number
+} = {}) {
+  const opened = await openTieredBroker({ configs })
+  const { world, client } = opened
+  const { objects: store, time } = world
+  for (let at = 0; at < count; at++) {
+    const records = [{ value: 'v'.repeat(bytes), timestampMs: NOW_MS + at }]
+    await produceOne(client, batchOf({ records, producerId: 7, producerEpoch: 0, baseSequence: at }))
+  }
+  await time.run(20_000)
+  const access: BucketAccess = {
+    store,
+    clock: time,
+    timers: time,
+    random: seededRandom(3),
+    signal: new AbortController().signal,
+  }
+  const [topic] = await listTopics(access, (await listClusters(access))[0]!)
+  const place = { ...topic!, partition: 0 }
+  const folder = await readPartition(access, place)
+  const listed = folder.manifest!.segments
+  const recover = async () => recoverPartition(access, await readPartition(access, place))
+  return {
+    ...{ ...opened, store, access, place, folder, listed, recover },
+    manifestKey: `${folder.prefix}manifest.ndjson`,
+    keyOf: (index: number) => folder.prefix + listed[index]!.name,
+    content: (key: string) => objectPart(access, { key, position: 0, bytes: 1_000_000 }),
+    async verify(deep = false): Promise<string[]> {
+      const { findings } = await verifyPartition(access, { ...place, deep })
+      return findings.map(({ kind, startOffset, endOffset }) => `${kind} ${startOffset}-${endOffset}`)
+    },
+    async writeManifest(segments: typeof listed, leaderEpoch = 0): Promise<void> {
+      const { version } = await readPartition(access, place)
+      await manifestsIn(access, folder.prefix).write(
+        { ...folder.manifest!, segments, leaderEpoch },
+        { ifMatch: version! },
+      )
+    },
+  }
+}
+
+/** The offsets that have records. */
+async function readAll(client: RawClient, { topic = 't', offset = 0 } = {}): Promise<number[]> {
+  const { records, errorCode } = await fetchOne(client, { topic, offset })
+  assert.equal(errorCode, 0)
+  if (records === null || records.length === 0) return []
+  const own = [...batchesIn(records)].filter((batch) => batchRecordCount(batch, 0) > 0)
+  return [
+    ...own.map((batch) => batchBaseOffset(batch, 0)),
+    ...(await readAll(client, { topic, offset: endOffsetOf(records) })),
+  ]
+}
+
+/** As the topic `copy` of the same broker. */
+async function attach(
+  { world, client, access, place }: Awaited<ReturnType<typeof filled>>,
+  recovered: RecoveredPartition,
+) {
+  const [earlier] = await stagedTopics(access, place.clusterId)
+  const topic = earlier ?? (await stageTopic(access, { clusterId: place.clusterId, origin: 'test' }))
+  const leaderEpoch = 1 + (await stagePartition(access, { source: access, recovered, topic, partition: 0 }))
+  const configs = {
+    'remote.storage.enable': 'true',
+    'retention.ms': '-1',
+    [ATTACHMENT]: formatAttachment({ ...topic, leaderEpoch }),
+  }
+  assert.equal(await world.createTopic(client, 'copy', { configs }), topic.topicId)
+  await world.time.run(2000)
+}
+
+test('verify names the offsets of missing, truncated and corrupt objects, and of gaps', async () => {
+  await using bucket = await filled()
+  const { store, keyOf, content, listed } = bucket
+  assert.deepEqual(await bucket.verify(true), [])
+  const flipped = await content(keyOf(3))
+  flipped[100]! ^= 1
+  await store.put(keyOf(3), bytesSource(flipped))
+  await store.put(keyOf(2), bytesSource((await content(keyOf(2))).subarray(0, 500)))
+  await store.delete([keyOf(0), keyOf(4)])
+  await bucket.writeManifest(listed.toSpliced(4, 1))
+  assert.deepEqual(await bucket.verify(), ['gap 4-5', 'missing 0-1', 'corrupt 2-3'])
+  assert.deepEqual(await bucket.verify(true), ['gap 4-5', 'missing 0-1', 'corrupt 2-3', 'corrupt 3-4'])
+})
+
+test('what cannot be read is neither reported as lost nor rebuilt', async (t) => {
+  await using bucket = await filled()
+  const get = bucket.store.get.bind(bucket.store)
+  let denied = bucket.keyOf(1)
+  const refusing: ObjectStore['get'] = (key, range) =>
+    key === denied ? Promise.reject(new ObjectStoreError('No', 'denied')) : get(key, range)
+  t.mock.method(bucket.store, 'get', refusing)
+  assert.deepEqual(await bucket.verify(true), ['unreadable 1-2'])
+  denied = bucket.manifestKey
+  assert.deepEqual(await bucket.verify(), ['unreadable null-null'])
+  await assert.rejects(bucket.recover(), ObjectStoreError)
+})
+
+for (const loss of ['deleted', 'corrupt', 'older'] as const) {
+  test(`a manifest that is ${loss} is reported and rebuilt`, async () => {
+    await using bucket = await filled()
+    const { store, manifestKey, listed, access } = bucket
+    assert.equal(needsRebuild(await bucket.recover()), false)
+    if (loss === 'deleted') await store.delete([manifestKey])
+    if (loss === 'corrupt') await store.put(manifestKey, bytesSource(Buffer.from('{"version":')))
+    if (loss === 'older') await bucket.writeManifest(listed.slice(0, 2))
+    assert.deepEqual(await bucket.verify(), [`manifest ${loss === 'older' ? 2 : 0}-6`])
+    const recovered = await bucket.recover()
+    assert.ok(needsRebuild(recovered))
+    await rebuildManifest(access, recovered)
+    assert.deepEqual((await readPartition(access, bucket.place)).manifest!.segments, listed)
+    await assert.rejects(rebuildManifest(access, recovered), { failure: 'precondition-failed' })
+  })
+}
+
+for (const [bytes, segmentBytes] of [
+  [600, 1000],
+  [3000, 10_000],
+  [1500, 12_000],
+  [5000, 30_000],
+] as const) {
+  test(`segments of ${segmentBytes} bytes whose names lack their entries are recovered from their content`, async () => {
+    await using bucket = await filled({ configs: { 'internal.segment.bytes': `${segmentBytes}` }, count: 16, bytes })
+    const { store, listed, folder, keyOf } = bucket
+    const older = listed.map((one) => ({ ...one, name: one.name.replace(/(_\d+){10}\.segment$/, '.segment') }))
+    for (const [at, { name }] of older.entries())
+      await store.put(folder.prefix + name, bytesSource(await bucket.content(keyOf(at))))
+    await store.delete([bucket.manifestKey, ...listed.map((_, at) => keyOf(at))])
+    assert.deepEqual((await bucket.recover()).segments, older)
+  })
+}
+
+test('segments that a restored leader has quarantined are listed again', async () => {
+  await using bucket = await filled()
+  await bucket.writeManifest(bucket.listed.slice(0, 4), 1)
+  assert.deepEqual(await bucket.verify(), ['quarantined 4-5', 'quarantined 5-6'])
+  assert.deepEqual((await bucket.recover()).segments, bucket.listed)
+})
+
+test('of two histories, that of the later leader is recovered', () => {
+  const sizes = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
+  const segment = (startOffset: number, endOffset: number, leaderEpoch: number) => {
+    const entry = {
+      baseOffset: startOffset,
+      startOffset,
+      endOffset,
+      epochs: [],
+      maxTimestamp: -1,
+      retentionTimeMs: 0,
+      sizes,
+    }
+    return { ...entry, name: segmentName(entry, { leaderEpoch, random: 'r'.repeat(22) }) }
+  }
+  const chain = chainOf([
+    segment(0, 10, 0),
+    segment(10, 20, 0),
+    segment(15, 18, 2),
+    segment(20, 30, 0),
+    segment(15, 19, 1),
+  ])
+  assert.deepEqual(
+    chain.map(({ startOffset, endOffset }) => `${startOffset}-${endOffset}`),
+    ['0-10', '10-15', '15-18'],
+  )
+})
+
+test('the leader names the offsets of a lost object, and consumers pass them after a rebuild', async () => {
+  await using bucket = await filled()
+  const { world, client, store } = bucket
+  const described = async () => (await client.ask(DescribeRemoteLogs, 0, { topic: 't' })).partitions[0]!.error
+  await store.delete([bucket.keyOf(2)])
+  await world.time.until(fetchOne(await world.connect({ isPatient: true }), { offset: 2 }))
+  assert.match((await described())!, /offsets from 2 to 2 of "t-0" does not exist.* below 3$/)
+  const recovered = await bucket.recover()
+  assert.deepEqual(recovered.lost, [{ startOffset: 2, endOffset: 3 }])
+  await rebuildManifest(bucket.access, recovered)
+  await world.time.run(620_000)
+  assert.deepEqual(await readAll(client), [0, 1, 3, 4, 5, 6])
+  assert.equal(await described(), null)
+  assert.deepEqual(await bucket.verify(true), [])
+})
+
+test('records that a leader has rejected stay out of a rebuilt manifest, and can be restored into another topic', async () => {
+  await using bucket = await filled()
+  const { access, folder, listed, place } = bucket
+  const name = await manifestsIn(access, folder.prefix).quarantine(segmentsFrom(listed, 3), 1)
+  await bucket.writeManifest(segmentsBelow(listed, 3), 1)
+  assert.deepEqual(await bucket.verify(), ['quarantined 3-6'])
+  const now = await readPartition(access, place)
+  assert.deepEqual(
+    (await quarantinedIn(access, now)).map(({ key }) => key),
+    [folder.prefix + name],
+  )
+  await bucket.store.delete([bucket.manifestKey])
+  assert.equal((await bucket.recover()).endOffset, 3)
+  await attach(bucket, await quarantinedRecords(access, { folder: now, names: [name] }))
+  assert.deepEqual(await readAll(bucket.client, { topic: 'copy', offset: 3 }), [3, 4, 5])
+})
+
+test('an interrupted copy continues, changes nothing in its source, and starts without the old producers', async (t) => {
+  await using bucket = await filled()
+  const { store, access, place, client } = bucket
+  const put = store.put.bind(store)
+  const uploaded: string[] = []
+  let uploadsMax = 3
+  const limited: ObjectStore['put'] = async (key, source, options) => {
+    if (key.endsWith('.segment') && uploaded.length >= uploadsMax) throw new ObjectStoreError('Down', 'unavailable')
+    if (key.endsWith('.segment')) uploaded.push(key)
+    return await put(key, source, options)
+  }
+  t.mock.method(store, 'put', limited)
+  await assert.rejects(attach(bucket, await bucket.recover()), /Down/)
+  uploadsMax = Number.POSITIVE_INFINITY
+  await attach(bucket, await bucket.recover())
+  assert.equal(uploaded.length, 6)
+  assert.deepEqual(await readPartition(access, place), bucket.folder)
+  assert.deepEqual(await readAll(client, { topic: 'copy' }), [0, 1, 2, 3, 4, 5])
+  const reused = batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 5 })
+  assert.equal((await produceOne(client, reused, { topic: 'copy' })).baseOffset, 6)
+  await assert.rejects(attach(bucket, await bucket.recover()), /a broker already uses it/)
+})
+
+test('a partition whose records were all deleted keeps its next offset', async () => {
+  await using bucket = await filled()
+  const { world, client } = bucket
+  await client.ask(DeleteRecords, 2, {
+    topics: [{ name: 't', partitions: [{ partitionIndex: 0, offset: 7 }] }],
+    timeoutMs: 1000,
+  })
+  await world.time.run(5000)
+  await attach(bucket, await bucket.recover())
+  assert.deepEqual(await readAll(client, { topic: 'copy', offset: 6 }), [])
+  assert.equal((await produceOne(client, batchOf(), { topic: 'copy' })).baseOffset, 7)
+})
+
+test('a topic cannot be created with an id that is invalid or in use', async () => {
+  await using world = await StillWorld.start({ settings: TIERED_BROKER })
+  const client = await world.connect()
+  const create = (value: string) =>
+    world.createTopic(client, 'copy', { configs: { 'remote.storage.enable': 'true', [ATTACHMENT]: value } })
+  const topicId = await world.createTopic(client, 't')
+  await assert.rejects(create(`${topicId}:1`), /already exists/)
+  for (const value of ['', '../x:1', `${'A'.repeat(22)}:1`, `${'B'.repeat(21)}A:0`])
+    await assert.rejects(create(value), /is reserved/)
+})

@@ -1,0 +1,13 @@
+/** What `ottla bucket` does with an object store. None of it runs in a broker, or needs one. */
+
+export { ObjectStoreProblem } from '../config/object-store-place.ts'
+export { ATTACHMENT, formatAttachment } from '../config/tiered-topics.ts'
+export { type BucketAccess, BucketError } from './access.ts'
+export { type PartitionFolder, readPartition, readPartitions } from './partition-folder.ts'
+export { type QuarantinedObject, quarantinedIn, quarantinedRecords } from './quarantined-objects.ts'
+export { needsRebuild, rebuildManifest } from './rebuild.ts'
+export { recoverPartition } from './recovery.ts'
+export type { OffsetRange, RecoveredPartition } from './segment-chain.ts'
+export { type StagedTopic, stagedTopics, stagePartition, stageTopic } from './staging.ts'
+export { isUsedBy, listClusters, listTopics, type StoredTopic } from './stored-topics.ts'
+export { type BucketFinding, verifyPartition } from './verification.ts'

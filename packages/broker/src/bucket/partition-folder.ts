@@ -1,0 +1,81 @@
+/** Reads what the object store has of a partition: its manifest and the list of its objects. A running leader may change both meanwhile. */
+import { hasFailed, type ObjectEntry } from '@ottla/base/objects/object-store.ts'
+import { MANIFEST_NAME, type Manifest, ManifestError } from '../log/remote/manifest.ts'
+import { MissingChapterError } from '../log/remote/manifest-objects.ts'
+import type { RemoteSegment } from '../log/remote/remote-segments.ts'
+import { objectBytes } from '../log/remote/segment-object.ts'
+import { foldersIn } from '../log/remote/topic-descriptor.ts'
+import { type BucketAccess, BucketError, manifestsIn, objectsIn } from './access.ts'
+import type { StoredTopic } from './stored-topics.ts'
+
+export interface PartitionFolder {
+  readonly prefix: string
+  /** Null if there is none, or if it is corrupt. If a chapter is missing, it has only the segments after the chapters. */
+  readonly manifest: Manifest | null
+  /** Of the manifest's object; null if there is none. */
+  readonly version: string | null
+  /** Why the manifest cannot be used as it is; null if it can, or if there is none. */
+  readonly corruption: string | null
+  /** A leader wrote the manifest again while the objects were listed. */
+  readonly hasChanged: boolean
+  /** By name. */
+  readonly objects: ReadonlyMap<string, ObjectEntry>
+}
+
+type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
+
+const ATTEMPTS_MAX = 5
+
+/** The partitions that have objects, in order. */
+export async function readPartitions({ store }: BucketAccess, { clusterId, topicId }: Topic): Promise<number[]> {
+  const folders = await Array.fromAsync(foldersIn(store, `${clusterId}/${topicId}/`))
+  const indexes = folders.filter((name) => /^(0|[1-9]\d{0,8})$/.test(name)).map(Number)
+  return indexes.sort((left, right) => left - right)
+}
+
+/** Rejects with ObjectStoreError and BucketError. */
+export async function readPartition(
+  access: BucketAccess,
+  { clusterId, topicId, partition }: Topic & { readonly partition: number },
+): Promise<PartitionFolder> {
+  const prefix = `${clusterId}/${topicId}/${partition}/`
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    // The manifest comes first: its objects were stored before it, and are deleted only after it has changed.
+    const folder = { prefix, ...(await readManifest(access, prefix)), objects: await objectsIn(access, prefix) }
+    const hasChanged = (await manifestVersion(access, prefix)) !== folder.version
+    const isWhole =
+      folder.corruption === null && folder.manifest?.segments.every(({ name }) => folder.objects.has(name))
+    if (!hasChanged || isWhole === true) return { ...folder, hasChanged }
+  }
+  throw new BucketError(`Cannot read "${prefix}": its manifest keeps changing. Retry`)
+}
+
+async function readManifest(
+  access: BucketAccess,
+  prefix: string,
+): Promise<Pick<PartitionFolder, 'manifest' | 'version' | 'corruption'>> {
+  const version = await manifestVersion(access, prefix)
+  try {
+    const stored = version === null ? null : await manifestsIn(access, prefix).read([])
+    return { manifest: null, version: null, ...stored, corruption: null }
+  } catch (error) {
+    if (!(error instanceof ManifestError)) throw error
+    const rest = error instanceof MissingChapterError ? error.rest : null
+    return { manifest: null, version, ...rest, corruption: error.message }
+  }
+}
+
+async function manifestVersion({ store, signal }: BucketAccess, prefix: string): Promise<string | null> {
+  try {
+    return (await store.get(prefix + MANIFEST_NAME, { position: 0, bytesMax: 1, signal })).version
+  } catch (error) {
+    if (hasFailed(error, 'absent')) return null
+    throw error
+  }
+}
+
+/** Whether the object exists with the size of its entry. The entry of a truncated segment omits the producers. */
+export function isPresent({ objects }: PartitionFolder, { name, sizes }: RemoteSegment): boolean {
+  const size = objects.get(name)?.size ?? -1
+  return sizes.producers === 0 ? size >= objectBytes(sizes) : size === objectBytes(sizes)
+}

@@ -1,0 +1,86 @@
+/** The objects of a partition that its manifest does not list (partition/remote/quarantine.ts), and the records in them. */
+import { hasFailed } from '@ottla/base/objects/object-store.ts'
+import { nextTurn } from '@ottla/base/time/repeat.ts'
+import { parseManifest } from '../log/remote/manifest.ts'
+import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
+import type { RemoteSegment } from '../log/remote/remote-segments.ts'
+import { type BucketAccess, BucketError, objectPart } from './access.ts'
+import { isPresent, type PartitionFolder } from './partition-folder.ts'
+import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'
+
+export interface QuarantinedObject {
+  readonly key: string
+  /** `conflict`: lists segments that a leader has removed from the manifest, because its log has other records at their offsets. */
+  readonly kind: 'conflict' | 'segment'
+  readonly startOffset: number
+  /** Null for a segment of an earlier release. */
+  readonly endOffset: number | null
+  readonly bytes: number
+  readonly modifiedMs: number
+}
+
+/** The names of the segment objects that the manifest does not list. */
+export function unlistedSegments({ manifest, objects }: PartitionFolder): string[] {
+  const listed = new Set(manifest?.segments.map(({ name }) => name))
+  return [...objects.keys()].filter((name) => parseObjectName(name)?.kind === 'segment' && !listed.has(name))
+}
+
+/** The segments of each `.quarantine` object, by its name. Rejects with ObjectStoreError and ManifestError. */
+export async function conflictsIn(
+  access: BucketAccess,
+  { objects }: PartitionFolder,
+): Promise<Map<string, readonly RemoteSegment[]>> {
+  const conflicts = new Map<string, readonly RemoteSegment[]>()
+  for (const [name, { key, size }] of objects) {
+    if (parseObjectName(name)?.kind !== 'quarantine') continue
+    try {
+      const content = await objectPart(access, { key, position: 0, bytes: size })
+      conflicts.set(name, (await parseManifest(content, key, () => nextTurn(access.timers))).segments)
+    } catch (error) {
+      // Its quarantine has just ended.
+      if (!hasFailed(error, 'absent')) throw error
+    }
+  }
+  return conflicts
+}
+
+/** A segment that belongs to a conflict is not listed by itself. */
+export async function quarantinedIn(access: BucketAccess, folder: PartitionFolder): Promise<QuarantinedObject[]> {
+  const conflicts = await conflictsIn(access, folder)
+  const inConflict = new Set([...conflicts.values()].flat().map(({ name }) => name))
+  const groups = Array.from(conflicts, ([name, segments]): QuarantinedObject => {
+    const { key, modifiedMs } = folder.objects.get(name)!
+    const bytes = segments.reduce((sum, one) => sum + (folder.objects.get(one.name)?.size ?? 0), 0)
+    const range = { startOffset: parseObjectName(name)!.firstOffset, endOffset: segments.at(-1)?.endOffset ?? null }
+    return { key, kind: 'conflict', ...range, bytes, modifiedMs }
+  })
+  const singles = unlistedSegments(folder).flatMap((name): QuarantinedObject[] => {
+    const { key, size: bytes, modifiedMs } = folder.objects.get(name)!
+    const { startOffset = parseObjectName(name)!.firstOffset, endOffset = null } = segmentInName(name) ?? {}
+    return inConflict.has(name) ? [] : [{ key, kind: 'segment', startOffset, endOffset, bytes, modifiedMs }]
+  })
+  return [...groups, ...singles].sort((left, right) => left.startOffset - right.startOffset)
+}
+
+/** The records of these objects as a partition of their own. Rejects with ObjectStoreError, ManifestError and BucketError. */
+export async function quarantinedRecords(
+  access: BucketAccess,
+  { folder, names }: { readonly folder: PartitionFolder; readonly names: readonly string[] },
+): Promise<RecoveredPartition> {
+  const conflicts = await conflictsIn(access, folder)
+  const candidates: RemoteSegment[] = []
+  for (const name of names) {
+    const isSegment = folder.objects.has(name) && parseObjectName(name)?.kind === 'segment'
+    const segment = isSegment ? await describeObject(access, { folder, name }) : null
+    const found = conflicts.get(name) ?? (segment && [segment])
+    if (found === null)
+      throw new BucketError(`"${folder.prefix}${name}" is neither an intact segment nor a quarantine object`)
+    candidates.push(...found)
+  }
+  const chain = chainOf(candidates.filter((one) => isPresent(folder, one)))
+  if (chain.length === 0) throw new BucketError('The segments of this quarantine have been deleted')
+  const known = [...conflicts.values()].flat()
+  const segments = await withEpochs(access, { folder, segments: chain, known })
+  const range = { startOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset }
+  return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: [] }
+}

@@ -1,0 +1,35 @@
+/** Writes the manifest of a partition from its objects. It deletes nothing, and replaces only the version that it has read. */
+import { bytesSource } from '@ottla/base/objects/object-store.ts'
+import { randomUuid } from '@ottla/base/random.ts'
+import { MANIFEST_NAME } from '../log/remote/manifest.ts'
+import { type BucketAccess, manifestsIn, objectPart } from './access.ts'
+import { fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
+import type { RecoveredPartition } from './segment-chain.ts'
+
+/** Whether the manifest lists other segments than were recovered. */
+export function needsRebuild({ folder, segments, lost }: RecoveredPartition): boolean {
+  const listed = folder.manifest?.segments ?? []
+  const isSame = listed.length === segments.length && listed.every(({ name }, at) => name === segments[at]!.name)
+  return folder.corruption !== null || !isSame || lost.length > 0
+}
+
+/** Consumers skip the lost offsets afterwards. Rejects with ObjectStoreError, `precondition-failed` if a leader has written meanwhile. */
+export async function rebuildManifest(access: BucketAccess, partition: RecoveredPartition): Promise<void> {
+  const { prefix, version, corruption, objects } = partition.folder
+  const write = `rebuild.${randomUuid(access.random)}`
+  const old = objects.get(MANIFEST_NAME)
+  if (corruption !== null && old !== undefined) {
+    const content = await objectPart(access, { key: old.key, position: 0, bytes: old.size })
+    await access.store.put(`${old.key}.${write}.damaged`, bytesSource(content))
+  }
+  const added = partition.lost.map((range) => fillerFor(access, { partition, range }))
+  const segments = await storeAdded(access, { prefix, added, others: partition.segments })
+  const manifest = {
+    write,
+    leaderEpoch: latestEpochOf(partition),
+    startOffset: partition.startOffset,
+    chapters: [],
+    segments,
+  }
+  await manifestsIn(access, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })
+}

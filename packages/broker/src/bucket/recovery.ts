@@ -1,0 +1,75 @@
+/** Decides which objects have the records of a partition, also if its manifest is lost, corrupt or outdated. Changes nothing. */
+import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
+import { type RemoteSegment, segmentsBelow, segmentsFrom } from '../log/remote/remote-segments.ts'
+import type { BucketAccess } from './access.ts'
+import { isPresent, type PartitionFolder } from './partition-folder.ts'
+import { conflictsIn, unlistedSegments } from './quarantined-objects.ts'
+import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs, writerEpochOf } from './segment-chain.ts'
+
+/** Rejects with ObjectStoreError and ManifestError. */
+export async function recoverPartition(access: BucketAccess, folder: PartitionFolder): Promise<RecoveredPartition> {
+  const { manifest } = folder
+  const listed = manifest?.segments ?? []
+  const present = listed.filter((one) => isPresent(folder, one))
+  const { found, corrupt } = await unlistedCandidates(access, folder)
+  const added = chainOf(found)
+  const joined = isTrusted(folder)
+    ? [...segmentsBelow(present, added[0]?.startOffset ?? Number.POSITIVE_INFINITY), ...added]
+    : chainOf([...present, ...found])
+  const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
+  const segments = await withEpochs(access, { folder, segments: segmentsFrom(joined, floor), known: listed })
+  // Only a current manifest proves that its oldest segments have not expired since.
+  const isCurrent = isTrusted(folder) && added.length === 0
+  const startOffset = isCurrent ? floor : (segments[0]?.startOffset ?? floor)
+  const endOffset = (isCurrent ? listed : segments).at(-1)?.endOffset ?? startOffset
+  const range = { startOffset, endOffset }
+  // A corrupt object between intact ones shows as a gap.
+  const atTheEnds = corrupt.filter((name) => {
+    const { firstOffset } = parseObjectName(name)!
+    return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset
+  })
+  return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: atTheEnds }
+}
+
+function isTrusted({ manifest, corruption }: PartitionFolder): boolean {
+  return manifest !== null && corruption === null
+}
+
+/** The names of the unlisted objects that may belong in the manifest: an intact one lacks only what was uploaded after its last segment. */
+export function continuingNames(folder: PartitionFolder): string[] {
+  const names = unlistedSegments(folder)
+  if (!isTrusted(folder)) return names
+  const { segments, startOffset } = folder.manifest!
+  const last = segments.at(-1)
+  return names.filter((name) => {
+    if (last !== undefined && writerEpochOf({ name }) < writerEpochOf(last)) return false
+    const named = segmentInName(name)
+    if (named !== null) return named.endOffset > (last?.endOffset ?? startOffset)
+    return (
+      last === undefined ||
+      parseObjectName(name)!.firstOffset > last.baseOffset ||
+      writerEpochOf({ name }) > writerEpochOf(last)
+    )
+  })
+}
+
+async function unlistedCandidates(
+  access: BucketAccess,
+  folder: PartitionFolder,
+): Promise<{ readonly found: RemoteSegment[]; readonly corrupt: string[] }> {
+  const [found, corrupt]: [RemoteSegment[], string[]] = [[], []]
+  const names = continuingNames(folder)
+  if (names.length === 0) return { found, corrupt }
+  const conflicts = [...(await conflictsIn(access, folder)).values()].flat()
+  const rejectedFrom = new Map(conflicts.map(({ name, startOffset }) => [name, startOffset]))
+  const listedEnd =
+    (isTrusted(folder) && (folder.manifest!.segments.at(-1)?.endOffset ?? folder.manifest!.startOffset)) || 0
+  for (const name of names) {
+    const segment = await describeObject(access, { folder, name })
+    if (segment === null) corrupt.push(name)
+    else if (segment.endOffset > listedEnd) {
+      found.push(...segmentsBelow([segment], rejectedFrom.get(name) ?? Number.POSITIVE_INFINITY))
+    }
+  }
+  return { found, corrupt }
+}

@@ -1,0 +1,97 @@
+/** Puts segment objects in order without a manifest or a log to compare them with. */
+import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
+import { epochsBetween, type RemoteSegment, segmentsBelow } from '../log/remote/remote-segments.ts'
+import type { BucketAccess } from './access.ts'
+import { isPresent, type PartitionFolder } from './partition-folder.ts'
+import { inferSegment, scanSegment } from './segment-scan.ts'
+
+export interface OffsetRange {
+  readonly startOffset: number
+  /** The first offset after it. */
+  readonly endOffset: number
+}
+
+/** The records of a partition that the object store has. */
+export interface RecoveredPartition extends OffsetRange {
+  readonly folder: PartitionFolder
+  /** All of them exist. */
+  readonly segments: readonly RemoteSegment[]
+  /** What they lack of the range. */
+  readonly lost: readonly OffsetRange[]
+  /** The names of objects that may have further records, but are corrupt. */
+  readonly corrupt: readonly string[]
+}
+
+/** The epoch of the leader that has uploaded the object. */
+export function writerEpochOf({ name }: Pick<RemoteSegment, 'name'>): number {
+  return parseObjectName(name)?.leaderEpoch ?? 0
+}
+
+/** From its name if possible, otherwise from its content. Null if it is corrupt. */
+export async function describeObject(
+  access: BucketAccess,
+  { folder, name }: { readonly folder: PartitionFolder; readonly name: string },
+): Promise<RemoteSegment | null> {
+  const named = segmentInName(name)
+  if (named === null) return await inferSegment(access, { folder, name })
+  return isPresent(folder, named) ? named : null
+}
+
+/**
+ * A leader uploads in the order of the offsets, and begins where the segments that it has accepted end. So the latest leader's last upload
+ * ends the partition, and a later leader's segment takes precedence over what earlier ones have at or after its start.
+ */
+export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
+  const latestFirst = candidates
+    .map((segment) => ({ segment, epoch: writerEpochOf(segment) }))
+    .sort(
+      (left, right) =>
+        right.epoch - left.epoch ||
+        right.segment.startOffset - left.segment.startOffset ||
+        right.segment.endOffset - left.segment.endOffset,
+    )
+  const chain: RemoteSegment[] = []
+  for (const { segment } of latestFirst) {
+    chain.push(...segmentsBelow([segment], chain.at(-1)?.startOffset ?? Number.POSITIVE_INFINITY))
+  }
+  return chain.reverse()
+}
+
+/**
+ * A name has only the epoch of the last record. Where the segment before ends with another one, the object is read for the rest. `known`:
+ * entries from a manifest, which need nothing.
+ */
+export async function withEpochs(
+  access: BucketAccess,
+  options: {
+    readonly folder: PartitionFolder
+    readonly segments: readonly RemoteSegment[]
+    readonly known: readonly RemoteSegment[]
+  },
+): Promise<RemoteSegment[]> {
+  const known = new Set(options.known.map(({ name }) => name))
+  const complete: RemoteSegment[] = []
+  for (const segment of options.segments) {
+    const { name, baseOffset, startOffset, sizes } = segment
+    const named = known.has(name) ? null : segmentInName(name)
+    const epoch = named?.epochs[0]?.epoch
+    if (epoch === undefined) complete.push(segment)
+    else if (epoch === complete.at(-1)?.epochs.at(-1)?.epoch)
+      complete.push({ ...segment, epochs: [{ epoch, startOffset }] })
+    else {
+      const { epochs } = await scanSegment(access, { key: options.folder.prefix + name, baseOffset, bytes: sizes.log })
+      complete.push({ ...segment, epochs: epochsBetween(epochs, segment) })
+    }
+  }
+  return complete
+}
+
+/** The parts of the range that no segment has. */
+export function gapsIn(segments: readonly RemoteSegment[], range: OffsetRange): OffsetRange[] {
+  const ends = [...segments.map(({ startOffset }) => startOffset), range.endOffset]
+  const gaps = ends.map((endOffset, at) => ({
+    startOffset: segments[at - 1]?.endOffset ?? range.startOffset,
+    endOffset,
+  }))
+  return gaps.filter(({ startOffset, endOffset }) => startOffset < endOffset)
+}

@@ -1,0 +1,129 @@
+/**
+ * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of that folder
+ * (config/tiered-topics.ts), so no client sees it incomplete. The source is only read.
+ *
+ * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. Brokers ignore it.
+ */
+import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
+import { randomUuid } from '@ottla/base/random.ts'
+import { parseObjectName, segmentName } from '../log/remote/object-names.ts'
+import type { RemoteSegment } from '../log/remote/remote-segments.ts'
+import { objectBytes } from '../log/remote/segment-object.ts'
+import { readDescriptor } from '../log/remote/topic-descriptor.ts'
+import { newUuid } from '../metadata/image/new-uuid.ts'
+import { type BucketAccess, BucketError, manifestsIn, objectFile, objectPart } from './access.ts'
+import { closingMarkers, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
+import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
+import { type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
+import { topicIdsOf } from './stored-topics.ts'
+
+export interface StagedTopic {
+  readonly clusterId: string
+  readonly topicId: string
+  /** Identifies what is copied, and under which name. */
+  readonly origin: string
+  /** The cluster has had the topic, so its id must not be used again. */
+  readonly wasCreated: boolean
+}
+
+const COPIES_AT_ONCE_MAX = 8
+const ORIGIN_NAME = 'attach.json'
+const ORIGIN_BYTES_MAX = 1024 * 1024
+/** Begins the `write` of a manifest that no leader has taken over. */
+const WRITER = 'attach.'
+const UUID_IN_NAME = /^\d+-\d+-([\w-]{22})/
+
+export async function stagedTopics(target: BucketAccess, clusterId: string): Promise<StagedTopic[]> {
+  const staged: StagedTopic[] = []
+  for await (const topicId of topicIdsOf(target, clusterId)) {
+    const folder = `${clusterId}/${topicId}/`
+    try {
+      const origin = await objectPart(target, { key: folder + ORIGIN_NAME, position: 0, bytes: ORIGIN_BYTES_MAX })
+      staged.push({
+        clusterId,
+        topicId,
+        origin: `${origin}`,
+        wasCreated: (await readDescriptor(target.store, folder)) !== null,
+      })
+    } catch (error) {
+      if (!hasFailed(error, 'absent')) throw error
+    }
+  }
+  return staged
+}
+
+export async function stageTopic(
+  target: BucketAccess,
+  { clusterId, origin }: Pick<StagedTopic, 'clusterId' | 'origin'>,
+): Promise<StagedTopic> {
+  const topicId = newUuid(target.random)
+  await target.store.put(`${clusterId}/${topicId}/${ORIGIN_NAME}`, bytesSource(Buffer.from(origin)))
+  return { clusterId, topicId, origin, wasCreated: false }
+}
+
+export interface StageOptions {
+  readonly source: BucketAccess
+  readonly recovered: RecoveredPartition
+  readonly topic: StagedTopic
+  readonly partition: number
+  /** Called for each segment that was copied now. */
+  readonly onCopied?: (segment: RemoteSegment) => void
+}
+
+/** Resolves with the highest leader epoch in the copy, whose consumers skip the lost offsets. Rejects with ObjectStoreError, ObjectSourceError and BucketError. */
+export async function stagePartition(target: BucketAccess, options: StageOptions): Promise<number> {
+  const { source, recovered, topic, partition } = options
+  const { startOffset, endOffset } = recovered
+  if (endOffset === 0) return 0
+  const folder = await readPartition(target, { ...topic, partition })
+  const { prefix, version } = folder
+  if (folder.manifest?.write.startsWith(WRITER) === false) {
+    throw new BucketError(`Cannot copy to "${prefix}": a broker already uses it. Is another attach running?`)
+  }
+  const others = await copySegments(target, { ...options, folder })
+  // A leader continues after the last segment, so a partition whose records have all expired needs one.
+  const empty = startOffset === endOffset ? [{ startOffset: endOffset - 1, endOffset }] : recovered.lost
+  const fillers = empty.map((range) => fillerFor(target, { partition: recovered, range }))
+  const markers = await closingMarkers(source, recovered)
+  const segments = await storeAdded(target, {
+    prefix,
+    added: markers === null ? fillers : [...fillers, markers],
+    others,
+  })
+  const leaderEpoch = latestEpochOf(recovered)
+  const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, chapters: [], segments }
+  await manifestsIn(target, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })
+  // No leader had written when these were listed, so they are from an earlier attempt.
+  const listed = new Set(segments.map(({ name }) => name))
+  const stale = [...folder.objects].filter(([name]) => parseObjectName(name) !== null && !listed.has(name))
+  if (stale.length > 0) await target.store.delete(stale.map(([, { key }]) => key))
+  return leaderEpoch
+}
+
+/** The names of the copies depend only on their source, so a further attempt skips those that exist. */
+async function copySegments(
+  target: BucketAccess,
+  { source, recovered, folder, onCopied }: StageOptions & { readonly folder: PartitionFolder },
+): Promise<readonly RemoteSegment[]> {
+  const copy = async (original: RemoteSegment): Promise<RemoteSegment> => {
+    // Without the last snapshot, the new log knows no producer and no open transaction of the old cluster.
+    const sizes = original === recovered.segments.at(-1) ? { ...original.sizes, producers: 0 } : original.sizes
+    const random = UUID_IN_NAME.exec(original.name)?.[1] ?? randomUuid(target.random)
+    const name = segmentName({ ...original, sizes }, { leaderEpoch: writerEpochOf(original), random })
+    const segment = { ...original, sizes, name }
+    if (isPresent(folder, segment)) return segment
+    const content = { size: objectBytes(sizes), ...objectFile(source, recovered.folder.prefix + original.name) }
+    await target.store.put(folder.prefix + name, content, { signal: target.signal })
+    onCopied?.(segment)
+    return segment
+  }
+  const copies: RemoteSegment[] = []
+  const left = recovered.segments.entries()
+  const errors: unknown[] = []
+  const work = async (): Promise<void> => {
+    for (const [at, original] of left) if (errors.length === 0) copies[at] = await copy(original)
+  }
+  await Promise.all(Array.from({ length: COPIES_AT_ONCE_MAX }, () => work().catch((error) => errors.push(error))))
+  if (errors.length > 0) throw errors[0]
+  return copies
+}

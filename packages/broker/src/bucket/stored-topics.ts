@@ -1,0 +1,62 @@
+/** Finds the clusters and topics that an object store has. */
+import { foldersIn, readDescriptor, type TopicDescriptor } from '../log/remote/topic-descriptor.ts'
+import { LEASE_PREFIX } from '../partition/remote/store-lease.ts'
+import type { BucketAccess } from './access.ts'
+
+export interface StoredTopic {
+  readonly clusterId: string
+  readonly topicId: string
+  /**
+   * As in the descriptor, or `replaced`: a later topic has its name. `unnamed`: it has no descriptor, as with earlier releases. `corrupt`: the
+   * descriptor cannot be parsed.
+   */
+  readonly state: TopicDescriptor['state'] | 'replaced' | 'unnamed' | 'corrupt'
+  readonly descriptor: TopicDescriptor | null
+}
+
+const SHARED_FOLDERS = ['diskless', 'diskless-deleted']
+const TOPIC_ID = /^[\w-]{22}$/
+
+export async function listClusters(access: BucketAccess): Promise<string[]> {
+  const clusterIds: string[] = []
+  for await (const folder of foldersIn(access.store, '')) {
+    if (SHARED_FOLDERS.includes(folder)) continue
+    const { done } = await topicIdsOf(access, folder).next()
+    if (done !== true) clusterIds.push(folder)
+  }
+  return clusterIds
+}
+
+/** Whether brokers of the cluster have this store as their `object.store`: they write a lease within seconds of their start. */
+export async function isUsedBy({ store, signal }: BucketAccess, clusterId: string): Promise<boolean> {
+  const key = LEASE_PREFIX + clusterId
+  return (await store.list(key, { signal })).some((one) => one.key === key)
+}
+
+export async function* topicIdsOf({ store, signal }: BucketAccess, clusterId: string): AsyncGenerator<string> {
+  for await (const folder of foldersIn(store, `${clusterId}/`)) {
+    signal.throwIfAborted()
+    if (TOPIC_ID.test(folder)) yield folder
+  }
+}
+
+/** Sorted by name; those without a name come last. */
+export async function listTopics(access: BucketAccess, clusterId: string): Promise<StoredTopic[]> {
+  const topics: StoredTopic[] = []
+  for await (const topicId of topicIdsOf(access, clusterId)) {
+    const found = await readDescriptor(access.store, `${clusterId}/${topicId}/`)
+    const state = found === null ? 'unnamed' : (found.descriptor?.state ?? 'corrupt')
+    topics.push({ clusterId, topicId, state, descriptor: found?.descriptor ?? null })
+  }
+  const oldestFirst = topics
+    .filter(({ state }) => state === 'active')
+    .sort((left, right) => left.descriptor!.writtenMs - right.descriptor!.writtenMs)
+  const latest = new Set(new Map(oldestFirst.map((topic) => [topic.descriptor!.name, topic])).values())
+  const sortKey = ({ descriptor, topicId }: StoredTopic): string => descriptor?.name ?? `~${topicId}`
+  return topics
+    .map(
+      (topic): StoredTopic =>
+        topic.state === 'active' && !latest.has(topic) ? { ...topic, state: 'replaced' } : topic,
+    )
+    .sort((left, right) => (sortKey(left) < sortKey(right) ? -1 : 1))
+}

@@ -1,0 +1,213 @@
+/**
+ * Creates topics with records from an object store: checks all of them, and then copies and creates one after the other. Each step can be
+ * repeated, so a command that was interrupted continues when it is run again.
+ */
+import { printable } from '@ottla/base/printable.ts'
+import {
+  ATTACHMENT,
+  type BucketAccess,
+  formatAttachment,
+  isUsedBy,
+  type RecoveredPartition,
+  type StagedTopic,
+  stagedTopics,
+  stagePartition,
+  stageTopic,
+} from '@ottla/broker/bucket/bucket.ts'
+import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { type CommandContext, print } from '../context.ts'
+import { CommandError, throwFirst } from '../exit-codes.ts'
+import { bytesText, countOf, json, Progress } from '../output.ts'
+import { lossText, offsetsText } from './selection.ts'
+
+export interface Attachment {
+  /** Identifies the records. */
+  readonly origin: object
+  readonly topic: NewTopic & { readonly partitions: number }
+  /** Settings that the topic gets only where this cluster would give it another value. */
+  readonly defaults: Readonly<Record<string, string>>
+  /** The partitions that have objects. */
+  readonly partitions: readonly number[]
+  recover(partition: number): Promise<RecoveredPartition>
+}
+
+export interface AttachmentOptions {
+  readonly context: CommandContext
+  readonly client: Client
+  readonly clusterId: string
+  readonly source: BucketAccess
+  readonly target: BucketAccess
+  readonly skipLost?: boolean
+  readonly dryRun?: boolean
+  readonly json?: boolean
+}
+
+interface Plan {
+  readonly attachment: Attachment
+  readonly topic: Attachment['topic']
+  readonly origin: string
+  /** From an earlier run. */
+  readonly staged: StagedTopic | null
+  readonly isDone: boolean
+}
+
+type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & { partition: number; bytes: number }
+
+const POLL_MS = 250
+/** The brokers may just have started. */
+const LEASE_POLLS_MAX = 20
+/** Two minutes, which includes a leader's wait for the lease on the object store. */
+const POLLS_MAX = 480
+/** Valid, so that a cluster which cannot attach topics says so before anything is copied. */
+const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
+
+export async function attachAll(attachments: readonly Attachment[], options: AttachmentOptions): Promise<void> {
+  const { context, target, clusterId, dryRun = false } = options
+  const staged = await stagedTopics(target, clusterId)
+  const planned: (Plan | Error)[] = []
+  for (const attachment of attachments) planned.push(await plan(attachment, { ...options, staged }))
+  throwFirst(planned.map((one) => (one instanceof Error ? one : null)))
+  await assertSameStore(options)
+  const [results, errors]: [object[], Error[]] = [[], []]
+  for (const one of planned as Plan[]) {
+    const { name } = one.topic
+    try {
+      const partitions = one.isDone ? [] : await carryOut(one, options)
+      const state = one.isDone ? 'already attached' : dryRun ? 'would be attached' : 'attached'
+      results.push({ topic: name, state, partitionCount: one.topic.partitions, partitions })
+      if (options.json !== true) await print(context, resultText(one, { state, partitions }))
+    } catch (error) {
+      context.signal.throwIfAborted()
+      errors.push(new CommandError(`Cannot attach topic "${name}": ${(error as Error).message}`, { cause: error }))
+    }
+  }
+  if (options.json === true) await print(context, json(results))
+  throwFirst(errors)
+}
+
+/** Otherwise the topics would be created without records. */
+async function assertSameStore({ target, clusterId }: AttachmentOptions): Promise<void> {
+  for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
+    if (attempt === LEASE_POLLS_MAX) {
+      throw new CommandError(
+        `Cluster ${clusterId} has never written to this object store. Give the value of its object.store, and name the store of the lost cluster with --from. Nothing was changed`,
+      )
+    }
+    await target.timers.sleep(POLL_MS, { signal: target.signal })
+  }
+}
+
+async function plan(
+  attachment: Attachment,
+  { context: { signal }, client, staged: all }: AttachmentOptions & { readonly staged: readonly StagedTopic[] },
+): Promise<Plan | Error> {
+  const { topic, defaults } = attachment
+  const origin = `${JSON.stringify({ ...attachment.origin, name: topic.name })}\n`
+  const own = all.filter((one) => one.origin === origin)
+  const [existing] = await describeTopics(client, [topic.name], { signal })
+  if (own.some(({ topicId }) => topicId === existing?.topicId))
+    return { attachment, topic, origin, staged: null, isDone: true }
+  const trial = { ...topic, configs: { ...defaults, ...topic.configs, [ATTACHMENT]: TRIAL } }
+  const [checked] = await createTopics(client, [trial], { validateOnly: true, signal })
+  const error = checked?.error ?? null
+  if (error?.error === 'TOPIC_ALREADY_EXISTS') {
+    const advice = 'Delete it, or choose another name with --as. Nothing was changed'
+    return new CommandError(`This cluster already has another topic "${topic.name}". ${advice}`, { cause: error })
+  }
+  if (error?.message.includes(ATTACHMENT))
+    return new CommandError('The controller cannot attach topics: upgrade all brokers first')
+  if (error !== null) return error
+  const [plain] = await createTopics(client, [{ name: topic.name }], { validateOnly: true, signal })
+  const differing = Object.entries(defaults).filter(([name, value]) => plain?.configs?.get(name) !== value)
+  const configs = { ...Object.fromEntries(differing), ...topic.configs }
+  return {
+    attachment,
+    topic: { ...topic, configs },
+    origin,
+    staged: own.find((one) => !one.wasCreated) ?? null,
+    isDone: false,
+  }
+}
+
+async function carryOut(
+  { attachment, topic, origin, staged: earlier }: Plan,
+  options: AttachmentOptions,
+): Promise<Copied[]> {
+  const { context, client, clusterId, source, target } = options
+  const progress = new Progress(context.streams, context.clock)
+  const copied: Copied[] = []
+  let [staged, leaderEpoch, records, copiedBytes] = [earlier, 0, 0, 0]
+  const onCopied = ({ startOffset, endOffset, sizes }: RecoveredPartition['segments'][number]): void => {
+    records += endOffset - startOffset
+    copiedBytes += sizes.log
+    progress.update(records, copiedBytes)
+  }
+  for (const partition of attachment.partitions) {
+    const recovered = await attachment.recover(partition)
+    const loss = lossText(recovered)
+    if (loss !== null && options.skipLost !== true) {
+      throw new CommandError(
+        `in partition ${partition}, ${loss}. Restore the objects, or accept the loss with --skip-lost`,
+      )
+    }
+    const { startOffset, endOffset, lost, segments } = recovered
+    copied.push({
+      partition,
+      startOffset,
+      endOffset,
+      lost,
+      bytes: segments.reduce((sum, { sizes }) => sum + sizes.log, 0),
+    })
+    if (options.dryRun === true) continue
+    staged ??= await stageTopic(target, { clusterId, origin })
+    const staging = stagePartition(target, { source, recovered, topic: staged, partition, onCopied })
+    leaderEpoch = Math.max(leaderEpoch, await staging.finally(() => progress.clear()))
+  }
+  if (options.dryRun === true) return copied
+  const { topicId } = staged ?? (await stageTopic(target, { clusterId, origin }))
+  const configs = { ...topic.configs, [ATTACHMENT]: formatAttachment({ topicId, leaderEpoch: leaderEpoch + 1 }) }
+  const created = await createTopics(client, [{ ...topic, configs }], { signal: context.signal })
+  throwFirst(created.map(({ error }) => error))
+  await awaitLeaders({ topic: topic.name, copied }, options)
+  return copied
+}
+
+/** Success is what the brokers serve, not what was copied. */
+async function awaitLeaders(
+  { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
+  { context: { signal }, client, target: { timers } }: AttachmentOptions,
+): Promise<void> {
+  const filled = copied.filter(({ endOffset }) => endOffset > 0)
+  for (let attempt = 1; ; attempt++) {
+    const ends = await listOffsets(
+      client,
+      filled.map(({ partition }) => ({ topic, partition, at: 'end' }) as const),
+      { signal },
+    )
+    const served = new Map(ends.map(({ partition, offset }) => [partition, offset]))
+    const lagging = filled.find(({ partition, endOffset }) => (served.get(partition) ?? -1) < endOffset)
+    if (lagging === undefined) break
+    if (attempt === POLLS_MAX) {
+      throw new CommandError(
+        `the topic was created, but partition ${lagging.partition} does not serve its records yet. Check the log of its leader`,
+      )
+    }
+    await timers.sleep(POLL_MS, { signal })
+  }
+  // A partition without records has a placeholder at its last offset.
+  const empty = filled.filter(({ startOffset, endOffset }) => startOffset === endOffset)
+  const emptied = empty.map(({ partition, endOffset }) => ({ topic, partition, beforeOffset: endOffset }))
+  if (emptied.length > 0) throwFirst((await deleteRecords(client, emptied, { signal })).map(({ error }) => error))
+}
+
+function resultText({ topic }: Plan, { state, partitions }: { state: string; partitions: readonly Copied[] }): string {
+  const lines = partitions.map((one) => {
+    const held =
+      one.startOffset === one.endOffset
+        ? `no records, next offset ${one.endOffset}`
+        : `${offsetsText(one)}, ${bytesText(one.bytes)}`
+    return `  partition ${one.partition}: ${held}${one.lost.map((range) => `; lost: ${offsetsText(range)}`).join('')}\n`
+  })
+  return `${printable(topic.name)}: ${state}, ${countOf(topic.partitions, 'partition')}\n${lines.join('')}`
+}

@@ -1,0 +1,116 @@
+/** Owns the `ottla bucket` commands that only read: `list`, `verify` and `quarantine`. */
+import { printable } from '@ottla/base/printable.ts'
+import {
+  type BucketFinding,
+  type QuarantinedObject,
+  quarantinedIn,
+  readPartition,
+  readPartitions,
+  type StoredTopic,
+  verifyPartition,
+} from '@ottla/broker/bucket/bucket.ts'
+import {
+  offsetsText,
+  openBucket,
+  partitionsOf,
+  partitionText,
+  type SelectedPartition,
+  type SelectionOptions,
+  selectTopics,
+} from '../bucket/selection.ts'
+import { type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
+import { bytesText, countOf, json, table } from '../output.ts'
+
+const SKIP = '"ottla bucket rebuild --skip-lost" lets consumers skip these offsets'
+const REMEDIES: Readonly<Record<BucketFinding['kind'], string>> = {
+  missing: `Restore the object. If it is lost, ${SKIP}`,
+  corrupt: `Restore the object. If there is no intact copy, move it out of the folder; then ${SKIP}`,
+  gap: `Restore the objects and the manifest. If they are lost, ${SKIP}`,
+  manifest: 'Run "ottla bucket rebuild"',
+  unreadable: 'Check the object store and the credentials, and retry. Nothing is known to be lost',
+  quarantined: 'Nothing, unless records are missing: then run "ottla bucket rebuild" or "ottla bucket restore"',
+}
+const DESCRIPTOR_REMEDY = 'A running controller rewrites it within an hour. Otherwise attach the topic by its id'
+
+export async function list(context: CommandContext, store: string, options: SelectionOptions): Promise<void> {
+  await using access = await openBucket(context, store)
+  const topics = []
+  for (const topic of await selectTopics(access, options)) {
+    const { clusterId, topicId, state, descriptor } = topic
+    const stored = descriptor === null ? await readPartitions(access, topic) : []
+    const {
+      name = null,
+      partitions = (stored.at(-1) ?? -1) + 1,
+      replicationFactor = null,
+      configs = null,
+    } = descriptor ?? {}
+    topics.push({ clusterId, topicId, name, state, partitions, replicationFactor, configs })
+  }
+  if (options.json === true) return await print(context, json(topics))
+  const rows = topics.map(({ clusterId, topicId, name, state, partitions, replicationFactor }) => {
+    return [clusterId, name, topicId, state, name === null ? `${partitions} or more` : partitions, replicationFactor]
+  })
+  await print(context, table(['CLUSTER', 'TOPIC', 'ID', 'STATE', 'PARTITIONS', 'REPLICAS'], rows))
+}
+
+type Finding = BucketFinding & Omit<SelectedPartition, 'partition'> & { partition: number | null; remedy: string }
+
+export async function verify(
+  context: CommandContext,
+  store: string,
+  options: SelectionOptions & { readonly deep?: boolean },
+): Promise<void> {
+  await using access = await openBucket(context, store)
+  const topics = await selectTopics(access, options)
+  const findings: Finding[] = []
+  const report = async (finding: Finding): Promise<void> => {
+    findings.push(finding)
+    if (options.json !== true) await print(context, findingText(finding))
+  }
+  for (const topic of topics) if (topic.state === 'corrupt') await report(descriptorFinding(topic))
+  const totals = { partitions: 0, segments: 0, bytes: 0 }
+  for await (const place of partitionsOf(access, { topics, options })) {
+    const verified = await verifyPartition(access, { ...place, deep: options.deep === true })
+    totals.partitions++
+    totals.segments += verified.segments
+    totals.bytes += verified.bytes
+    for (const finding of verified.findings) await report({ ...place, ...finding, remedy: REMEDIES[finding.kind] })
+  }
+  const countOfKind = (kind: Finding['kind']): number => findings.filter((one) => one.kind === kind).length
+  const [quarantined, unreadable] = [countOfKind('quarantined'), countOfKind('unreadable')]
+  const problems = findings.length - quarantined - unreadable
+  const read = `${countOf(totals.partitions, 'partition')}, ${countOf(totals.segments, 'segment')}, ${bytesText(totals.bytes)}`
+  const text = `${read}: ${countOf(problems, 'problem')}, ${unreadable} unreadable, ${quarantined} quarantined\n`
+  const summary = { ...totals, problems, unreadable, quarantined }
+  await print(context, options.json === true ? json({ findings, summary }) : text)
+  if (problems > 0) throw new CommandError(`Found ${countOf(problems, 'problem')} in the object store`)
+  if (unreadable > 0) throw new CommandError('The check is incomplete: some objects could not be read')
+}
+
+function descriptorFinding({ clusterId, topicId }: StoredTopic): Finding {
+  const place = { clusterId, topicId, topic: null, partition: null, startOffset: null, endOffset: null }
+  const problem = 'the name and the settings of the topic cannot be parsed'
+  return { ...place, kind: 'corrupt', key: `${clusterId}/${topicId}/topic.json`, problem, remedy: DESCRIPTOR_REMEDY }
+}
+
+function findingText(finding: Finding): string {
+  const { kind, partition, topicId, problem, key, remedy } = finding
+  const place = partition === null ? topicId : `${partitionText({ ...finding, partition })}, ${offsetsText(finding)}`
+  return printable(`${kind}: ${place}: ${problem}\n  key: ${key}\n  remedy: ${remedy}\n`, { lines: true })
+}
+
+export async function quarantine(context: CommandContext, store: string, options: SelectionOptions): Promise<void> {
+  await using access = await openBucket(context, store)
+  const found: (SelectedPartition & QuarantinedObject)[] = []
+  for await (const place of partitionsOf(access, { topics: await selectTopics(access, options), options })) {
+    for (const object of await quarantinedIn(access, await readPartition(access, place)))
+      found.push({ ...place, ...object })
+  }
+  if (options.json === true) return await print(context, json(found))
+  if (found.length === 0) return await print(context, 'No objects are quarantined\n')
+  const rows = found.map(({ topic, topicId, partition, kind, startOffset, endOffset, bytes, key }) => {
+    return [topic ?? topicId, partition, kind, startOffset, endOffset, bytesText(bytes), key]
+  })
+  await print(context, table(['TOPIC', 'PARTITION', 'KIND', 'BEGINNING', 'END', 'SIZE', 'KEY'], rows))
+}

@@ -1,0 +1,85 @@
+/** Owns the command `ottla bucket` in the tree of commands. program.ts has the others. */
+import type { Command } from 'commander'
+import { brokerCommand, brokerGroup, collect, PARTITIONS_MAX, type Runner, wholeUpTo } from './command-options.ts'
+
+const REPLICAS_MAX = 32_767
+
+const STORE_HELP = `
+STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials come from where
+AWS's tools look for them. See "Disaster recovery" in docs/storage.md.`
+
+const VERIFY_HELP = `
+Reports missing and corrupt objects, gaps, and manifests that are lost or outdated, with their offsets and the remedy. Fails if
+there are any, or if something could not be read. Quarantined objects are listed, but are no failure. Brokers may run meanwhile.`
+
+const REBUILD_HELP = `
+Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Run it before you start brokers
+that have lost their logs. A running leader reads the new manifest within ten minutes.`
+
+const ATTACH_HELP = `
+STORE is that of the new cluster. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
+settings and offsets. The old objects are only read. After an interruption, run the same command again: it continues.
+A topic of a release that stored no names needs: --topic ID --as NAME --partitions N, and its settings as --config.`
+
+const RESTORE_HELP = `
+KEY is from "ottla bucket quarantine"; several must be of one partition. The new topic has one partition and unlimited retention,
+and the records have their original offsets. The quarantined objects are only read.`
+
+export function addBucket(program: Command, run: Runner): void {
+  const bucket = brokerGroup(program, 'bucket', 'check and repair the object store, and recover topics from it')
+  bucket.addHelpText('after', STORE_HELP)
+  const inspection = () => import('./commands/bucket-inspect.ts')
+  const attachment = () => import('./commands/bucket-attach.ts')
+  const offline = (name: string, description: string): Command =>
+    selecting(bucket.command(`${name} <store>`).description(`${description}; needs no broker`))
+  offline('list', 'list the clusters and topics in an object store').action((store, options) =>
+    run(async (context) => (await inspection()).list(context, store, options)),
+  )
+  offline('verify', 'check the manifests against the objects')
+    .option('--deep', 'also download every segment, and check its checksums and indexes')
+    .addHelpText('after', VERIFY_HELP)
+    .action((store, options) => run(async (context) => (await inspection()).verify(context, store, options)))
+  offline('rebuild', 'rebuild lost or outdated manifests from the objects')
+    .option('--skip-lost', 'accept the loss of offsets that no object has: consumers skip them')
+    .option('--dry-run', 'only show what would be rebuilt')
+    .addHelpText('after', REBUILD_HELP)
+    .action((store, options) =>
+      run(async (context) => (await import('./commands/bucket-rebuild.ts')).rebuild(context, store, options)),
+    )
+  offline('quarantine', 'list the objects that no manifest lists').action((store, options) =>
+    run(async (context) => (await inspection()).quarantine(context, store, options)),
+  )
+  creating(brokerCommand(bucket, 'restore <store> <key...>', 'create a topic with the records of quarantined objects'))
+    .requiredOption('--as <name>', 'the name of the new topic')
+    .option('--json', 'print JSON')
+    .addHelpText('after', `${RESTORE_HELP}\n${STORE_HELP}`)
+    .action((store, keys, options) =>
+      run(async (context) => (await attachment()).restore(context, { store, keys }, options)),
+    )
+  creating(selecting(brokerCommand(bucket, 'attach <store>', 'give this cluster the topics of a lost one')))
+    .option('--from <store>', 'the object store of the lost cluster, if it is not STORE')
+    .option('--as <name>', 'with one --topic: its name in this cluster')
+    .option('--partitions <count>', 'with one --topic: its number of partitions', wholeUpTo(PARTITIONS_MAX, 1))
+    .addHelpText('after', ATTACH_HELP)
+    .action((store, options) => run(async (context) => (await attachment()).attach(context, store, options)))
+}
+
+function selecting(command: Command): Command {
+  return command
+    .option('--cluster <id>', 'only the topics of this cluster')
+    .option('--topic <name|id>', 'only this topic; may be repeated', collect)
+    .option('--json', 'print JSON')
+    .addHelpText('after', STORE_HELP)
+}
+
+function creating(command: Command): Command {
+  return command
+    .option('--replication-factor <count>', 'replicas of each partition', wholeUpTo(REPLICAS_MAX, 1))
+    .option(
+      '--config <name=value>',
+      'a setting of the new topics, in place of the stored one; may be repeated',
+      collect,
+    )
+    .option('--skip-lost', 'accept the loss of offsets that no object has: consumers skip them')
+    .option('--dry-run', 'only check, and show what would be copied')
+}
