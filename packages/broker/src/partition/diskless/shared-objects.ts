@@ -151,12 +151,13 @@ export class SharedObjects implements AsyncDisposable {
 
   /** Called every second. Deletes the objects that no log needs any more, once in each interval. */
   async sweepIfDue(): Promise<void> {
-    const { clock, logger, config, store } = this.#options
+    const { clock, logger, config, store, session } = this.#options
     this.#cache.giveBack()
     if (this.#isSweeping || clock.monotonicMs() < this.#sweepDueMs) return
     this.#isSweeping = true
     const intervalMs = config().int('diskless.merge.interval.ms')
-    let waitMs = intervalMs / STEPS
+    // Without a session the run sends no request.
+    let waitMs = session.isLive() ? intervalMs / STEPS : 0
     try {
       if (await this.#sweep.run()) waitMs = intervalMs
     } catch (error) {

@@ -100,10 +100,14 @@ export class RemoteReader implements RemoteReads {
     for (let { offset } = request; ; ) {
       const ownStart = Math.max(copiedEnd, log.logStartOffset)
       const segment = offset < ownStart ? await this.#segmentFrom(offset) : undefined
+      // Retention or a truncation may have changed the log meanwhile.
+      if (ownStart !== Math.max(copiedEnd, log.logStartOffset)) continue
       const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
       // Only a deletion explains offsets that no tier has.
       if (from > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from })
-      if (segment === undefined || from >= ownStart) return await this.#readOwn({ ...request, offset: from })
+      if (segment === undefined || from >= ownStart) {
+        return from > log.logEndOffset ? EMPTY_LEASE : await this.#readOwn({ ...request, offset: from })
+      }
       const maxOffset = Math.min(request.maxOffset, segment.endOffset)
       if (from >= request.maxOffset) return EMPTY_LEASE
       const lease = await this.#readFrom(segment, { ...request, offset: from, maxOffset })

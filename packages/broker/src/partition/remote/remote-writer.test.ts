@@ -153,6 +153,20 @@ test('a start that an earlier leader may have assumed ends no quarantine, but re
   assert.deepEqual(left, [2, 0])
 })
 
+test('a read continues in the log if retention moves its start while the manifest is read', async () => {
+  const { fixture, remote, read } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 3 })
+  const startAt = (offset: number): void => {
+    remote.partition.log.changes.advanceLogStartOffset(offset)
+    Object.assign(remote.partition, { logStartOffset: offset, knownStartOffset: offset })
+  }
+  startAt(1)
+  const reading = read(0)
+  startAt(2)
+  const lease = await fixture.finished(reading)
+  assert.equal(Buffer.concat(lease.parts).readBigInt64BE(), 2n)
+  lease.release()
+})
+
 test('a write whose answer was lost is not repeated, and its objects stay', async () => {
   const objects = new MemoryObjectStore()
   let isLost = true
