@@ -63,6 +63,7 @@ try {
   await recoverFromDisaster({
     store: `s3://${BUCKET}/production?endpoint=${endpoint}`,
     replicas: 3,
+    lostAfter: 'stated time',
     async start(settings) {
       await using parts = new AsyncDisposableStack()
       const { members } = parts.use(await startEtcd(1))

@@ -14,6 +14,7 @@ test('a new cluster serves the committed records of a lost one from its object s
   await recoverFromDisaster({
     store: `file://${directory.of('objects')}`,
     replicas: 1,
+    lostAfter: 'uploads',
     start(settings) {
       const args = settings.flatMap((setting) => ['--set', setting])
       return BrokerProcess.start({ dataDir: directory.of(`data-${++clusters}`), args })

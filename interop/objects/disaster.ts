@@ -18,6 +18,7 @@ import {
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { waitUntil } from '../groups/wait-until.ts'
+import { ottlaAt } from '../ottla-command.ts'
 import { OTTLA, run } from '../processes.ts'
 
 export interface DisasterCluster extends AsyncDisposable {
@@ -28,6 +29,8 @@ export interface DisasterOptions {
   /** As `object.store`. */
   readonly store: string
   readonly replicas: number
+  /** When the cluster is lost: after the time that the manual states, or as soon as the object store has everything. */
+  readonly lostAfter: 'stated time' | 'uploads'
   /** Its disposal kills the brokers, and removes their disks and metadata. `settings`: as `name=value`. */
   start(settings: readonly string[]): Promise<DisasterCluster>
   /** What a consumer with read_committed gets, as `offset label`. A label is the text of a value before its first space. */
@@ -92,7 +95,10 @@ export async function recoverFromDisaster(options: DisasterOptions): Promise<voi
 }
 
 /** `tieredEnds`: by partition, the first offset of the tiered topic that was not uploaded. */
-async function loseCluster(started: DisasterCluster, { replicas: replicationFactor }: DisasterOptions) {
+async function loseCluster(
+  started: DisasterCluster,
+  { replicas: replicationFactor, lostAfter, store }: DisasterOptions,
+) {
   await using cluster = started
   await using client = await openClient({ bootstrap: cluster.bootstrap })
   const create = async (name: string, configs: Record<string, string>): Promise<void> => {
@@ -110,7 +116,7 @@ async function loseCluster(started: DisasterCluster, { replicas: replicationFact
   await createPartitions(client, [{ name: 'tiered', total: 3 }])
   const changes = [{ name: 'max.message.bytes', operation: 'set', value: '2000000' }] as const
   await incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: 'tiered' }, changes }])
-  await systemTimers.sleep(STATED_MS)
+  await (lostAfter === 'uploads' ? untilUploaded(client, { store, ledger }) : systemTimers.sleep(STATED_MS))
   const copied = await listOffsets(
     client,
     [0, 1].map((partition) => ({ topic: 'tiered', partition, at: 'last-copied' }) as const),
@@ -129,6 +135,25 @@ async function loseCluster(started: DisasterCluster, { replicas: replicationFact
   await cluster[Symbol.asyncDispose]()
   await open.discard()
   return { ledger, tieredEnds: copied.map(({ offset }) => offset + 1) }
+}
+
+async function untilUploaded(client: Client, { store, ledger }: { store: string; ledger: Ledger }): Promise<void> {
+  await waitUntil('the uploads', async () => {
+    const copied = await listOffsets(
+      client,
+      PLACES.map((place) => ({ ...place, at: 'last-copied' }) as const),
+    )
+    const lagging = copied.find(({ topic, partition, offset }) => {
+      const last = Number.parseInt(ledger.get(`${topic}-${partition}`)!.at(-1)!, 10)
+      // The last record begins the active segment of the tiered topic.
+      return offset < (topic === 'tiered' ? last - 1 : last)
+    })
+    if (lagging !== undefined) return { missing: JSON.stringify(lagging) }
+    const listed = await ottlaAt(null)(['bucket', 'list', store, '--json'])
+    // The descriptor of the recreated topic is written after those of the deleted ones.
+    const isDescribed = listed.includes('"max.message.bytes"') && listed.split('"diskless.enable"').length === 3
+    return isDescribed ? { found: true } : { missing: listed }
+  })
 }
 
 /** The last two transactions overlap, and end in the segment of the tiered topic that is never uploaded. */

@@ -45,3 +45,14 @@ test('a diskless partition goes on after two leaders in a row that were not in s
   await passQuarantine()
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })
+
+test('a new leader merges the records of its predecessor without waiting for the merge interval', async () => {
+  const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
+  await using world = await tieredWorld({ replicas: [1, 2], configs })
+  await world.put(2)
+  await world.cluster.time.run(10_000)
+  assert.deepEqual(await world.objects(), [])
+  await world.cluster.stopBroker(1)
+  await world.cluster.time.run(10_000)
+  assert.deepEqual(await world.objects(), [0])
+})
