@@ -39,6 +39,7 @@ test('a link copies topics until they are promoted, and then they take records',
     await here(['link', 'delete', 'old'], { code: 1 }),
     /"orders" is a mirror of the link: promote or delete/,
   )
+  assert.match(await here(['link', 'verify', 'old', '--records']), /^Compared 1 topic and 0 groups .*: no differences/)
   assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it takes records now.\n')
   await here(['produce', 'orders', '--quiet'], { file: 'd\n' })
   assert.deepEqual((await here(['consume', 'orders'])).trim().split('\n').sort(), ['a', 'b', 'c', 'd'])
@@ -61,6 +62,23 @@ test('a copy that has failed is promoted only with --now, and the command says s
   assert.match(refusal, /Cannot copy bills-0 to its end: The topic was deleted and created again/)
   assert.match(await here(['link', 'promote', 'broken', '--now']), /^Promoted bills/m)
   await here(['link', 'delete', 'broken'])
+})
+
+test('a topic that is not copied is shown, and stops a promotion until it is accepted by name', async () => {
+  await there(['topic', 'create', 'pl-a', 'pl-x.y'])
+  await here(['topic', 'create', 'pl-x_y'])
+  const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])
+  assert.match(created, /^No topic of the source matches pl\.\*/m)
+  const difference = /^topic:pl-x\.y \(different\): The topic is not copied/m
+  await waitUntil('the failure', async () => {
+    const text = await here(['top', '--once'])
+    return /task link is failing .*"pl-x\.y"/.test(text) ? { found: text } : { missing: text }
+  })
+  assert.match(await here(['link', 'describe', 'partial']), difference)
+  assert.match(await here(['link', 'verify', 'partial'], { code: 1 }), difference)
+  assert.match(await here(['link', 'promote', 'partial'], { code: 1 }), difference)
+  assert.match(await here(['link', 'promote', 'partial', '--accept', 'topic:pl-x.y']), /^Promoted pl-a/m)
+  assert.match(await here(['link', 'delete', 'partial']), difference)
 })
 
 test('a link is changed with what is given, and not to an address without a cluster', async () => {

@@ -415,6 +415,8 @@ function makeHandling(
     fetchSessions,
     deletedTopics,
     mirrors: () => links.mirrors(),
+    verifyLink: (request) => links.verify(request),
+    health: life.health,
     controllerAs: ({ principal, clientAddress: address }) =>
       answerOnceOpened(forwarding.clientFor({ principal, address }), partitions),
     groups,

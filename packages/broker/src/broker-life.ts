@@ -4,6 +4,7 @@
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { TaskHealth } from './health/task-health.ts'
 
 export class BrokerLife {
   /**
@@ -11,12 +12,15 @@ export class BrokerLife {
    * this order gets a stack of its own there.
    */
   readonly parts = new AsyncDisposableStack()
+  /** The background tasks that are failing while the broker continues. */
+  readonly health: TaskHealth
   readonly #logger: Logger
   readonly #failed: Deferred<never> = deferred()
   #state: 'starting' | 'serving' | 'stopping' = 'starting'
   #ending: Promise<void> | null = null
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, health: TaskHealth) {
+    this.health = health
     this.#logger = logger
     // An owner that does not wait for `failed` finds the error in the log.
     this.#failed.promise.catch(() => {})

@@ -1,4 +1,6 @@
 /** Loads the links to other clusters with the first one: most clusters have none. */
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Verification, VerifyRequest } from './link/comparison.ts'
 import type { DescribedMirror, Links, LinksOptions } from './link/links.ts'
 import { configuredNames, type MetadataImage } from './metadata/image/metadata-image.ts'
 
@@ -22,6 +24,15 @@ export class BrokerLinks implements AsyncDisposable {
 
   mirrors(): Iterable<DescribedMirror> {
     return this.#links?.mirrors() ?? []
+  }
+
+  /** Rejects with ProtocolError. */
+  async verify(request: VerifyRequest): Promise<Verification> {
+    await this.#loading
+    if (this.#links === null || this.#isOver || !configuredNames(this.#image!, 'link').includes(request.link)) {
+      throw new ProtocolError('RESOURCE_NOT_FOUND', 'this broker has no such link')
+    }
+    return await this.#links.verify(request)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

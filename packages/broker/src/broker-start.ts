@@ -99,6 +99,7 @@ async function serveHttp(http: NonNullable<StartOptions['http']>, parts: Assembl
       cleaner: parts.cleaner,
       groups: parts.groups,
       mirrors: () => parts.links.mirrors(),
+      health: life.health,
       late: parts.late,
       fetchSessions: parts.fetchSessions,
       remoteStorage: parts.remoteStorage,

@@ -2,11 +2,13 @@
  * A broker, as a program or the command line uses it. `Broker.start` is the whole API for embedding: a broker on a disk, or one in
  * memory inside a test process. `broker-start.ts` has the order of a start.
  */
+
 import { BrokerLife } from './broker-life.ts'
 import { type Serving, startServing } from './broker-start.ts'
 import type { IgnoredKey } from './config.ts'
 import { portsFor } from './default-ports.ts'
 import { type ToldCaller, tellCaller } from './handlers/request/told-caller.ts'
+import { TaskHealth } from './health/task-health.ts'
 import { verifyImage } from './metadata/image/verify-image.ts'
 import type { Partition } from './partition/partition.ts'
 import { type BrokerPorts, bracketed, configFor, type StartOptions } from './start-options.ts'
@@ -27,8 +29,10 @@ export class Broker implements AsyncDisposable {
    */
   static async start(options: StartOptions = {}): Promise<Broker> {
     const loaded = configFor(options)
-    const ports = portsFor(options)
-    const life = new BrokerLife(ports.logger)
+    const given = portsFor(options)
+    const health = new TaskHealth(given.clock)
+    const ports = { ...given, logger: health.observing(given.logger) }
+    const life = new BrokerLife(ports.logger, health)
     try {
       return new Broker(life, await startServing(options, { loaded, ports, life }), loaded.ignored)
     } catch (error) {

@@ -42,12 +42,18 @@ const CODES: Readonly<Record<string, number>> = {
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: EXIT_DENIED,
   EACCES: EXIT_DENIED,
   AuthenticationError: EXIT_DENIED,
+  DeniedError: EXIT_DENIED,
   NotFoundError: EXIT_NOT_FOUND,
 }
 
 /** A named thing does not exist: exit code 4. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
+}
+
+/** Permissions are missing: exit code 6. */
+export class DeniedError extends Error {
+  override readonly name = 'DeniedError'
 }
 
 /** A failure for which there is no more specific error: exit code 1. */

@@ -101,7 +101,8 @@ function parseObject(line: Buffer, lineNumber: number): JsonObject {
   try {
     parsed = JSON.parse(line.toString('utf8'))
   } catch (error) {
-    throw new InputError(lineNumber, `it is not a JSON object (${error instanceof Error ? error.message : error})`)
+    const cause = error instanceof Error ? error.message : error
+    throw new InputError(lineNumber, `it is not a JSON object (${cause}); each line must contain a whole object`)
   }
   if (!isObject(parsed))
     throw new InputError(lineNumber, 'it is not a JSON object; each line must contain a whole object')

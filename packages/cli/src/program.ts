@@ -180,6 +180,11 @@ function addTopic(program: Command, run: Runner): void {
     )
     .option('--json', 'print JSON')
     .action((names, options) => run(async (context) => (await loadOffsets()).offsets(context, names, options)))
+  brokerCommand(topic, 'export <name...>', 'write topics as log segments for Apache Kafka, with their offsets')
+    .requiredOption('--to <directory>', 'gets a directory for each partition')
+    .action((names, options) =>
+      run(async (context) => (await import('./commands/topic-export.ts')).exportTopics(context, names, options)),
+    )
   brokerCommand(topic, 'delete-records <name>', 'delete the oldest records of each partition')
     .requiredOption(
       '--before <position>',

@@ -15,7 +15,7 @@ const VERSION = 1
 export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[] {
   const { version, partitions } = parsed(bytes, path)
   if (version !== undefined && version !== VERSION)
-    throw new UsageError(`Cannot read ${path}: version ${String(version)} is unknown, expected ${VERSION}`)
+    throw new UsageError(`Cannot read ${path}: version ${JSON.stringify(version)} is unknown, expected ${VERSION}`)
   if (!Array.isArray(partitions) || partitions.length === 0)
     throw new UsageError(`Cannot read ${path}: it has no "partitions"`)
   const rows = partitions.map((row: unknown, index) => {

@@ -43,11 +43,11 @@ export class Coordinator {
   /** The group's id, or the transactional id. */
   readonly key: string
   readonly #of: 'group' | 'transaction'
-  readonly #client: Client
+  readonly client: Client
   #nodeId: number | null = null
 
   constructor(client: Client, key: string, options: { of?: 'group' | 'transaction' } = {}) {
-    this.#client = client
+    this.client = client
     this.key = key
     this.#of = options.of ?? 'group'
   }
@@ -111,7 +111,7 @@ export class Coordinator {
         throw error
       }
     }
-    const { backoff, ports } = this.#client
+    const { backoff, ports } = this.client
     const bounds = { backoff, ports, timeoutMs: call.retryForMs, canRetry: isRetriable, ...abortOf(call) }
     const answer = await withRetries(attempt, bounds)
     return { answer, mayBeDone }
@@ -120,7 +120,7 @@ export class Coordinator {
   /** Returns the connection to the coordinator, and looks the coordinator up if it is not known. */
   async connection(lane: Lane, abort: { signal?: AbortSignal } = {}): Promise<BrokerConnection> {
     this.#nodeId ??= await this.#find(abort)
-    const { connections, metadata } = this.#client
+    const { connections, metadata } = this.client
     try {
       if (!connections.brokers.has(this.#nodeId)) await metadata.refresh(abort)
       return await connections.to(this.#nodeId, lane, abort)
@@ -132,7 +132,7 @@ export class Coordinator {
   }
 
   async #find(abort: { signal?: AbortSignal }): Promise<number> {
-    const connection = await this.#client.connections.any(abort)
+    const connection = await this.client.connections.any(abort)
     const bounds = this.#of === 'group' ? {} : { versionMin: KEY_TYPE_VERSION_MIN }
     const isList = connection.versionOf(FindCoordinator, bounds) >= LIST_VERSION_MIN
     const key = isList ? { coordinatorKeys: [this.key] } : { key: this.key }

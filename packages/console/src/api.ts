@@ -78,6 +78,7 @@ export type ProblemCode =
   | 'disk-low'
   | 'replicas-behind'
   | 'topics-behind'
+  | 'task-failing'
 
 export interface ProblemValues {
   /** Ids of brokers, separated by commas. */
@@ -88,6 +89,9 @@ export interface ProblemValues {
   readonly percent?: number
   readonly partitions?: number
   readonly topics?: number
+  /** A background task of a broker, and its error. */
+  readonly task?: string
+  readonly reason?: string
 }
 
 /** In a second, over the last seconds. Null while not yet measured. */

@@ -11,6 +11,7 @@ import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts
 import type { RequestCounters, RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import type { LateParts } from '../handlers/dispatch/late-parts.ts'
 import type { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
+import { TASK_NAMES, type TaskHealth } from '../health/task-health.ts'
 import type { DescribedMirror } from '../link/links.ts'
 import { RETENTION_REASONS } from '../log/retention.ts'
 import type { TailBudget } from '../log/tail/tail-budget.ts'
@@ -36,6 +37,7 @@ export interface MetricSources {
   readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects' | 'holdsLease'> | null
   readonly groups: GroupCoordinator
   readonly mirrors: () => Iterable<DescribedMirror>
+  readonly health: TaskHealth
   readonly late: LateParts
   readonly shares: readonly ByteBudget[]
   readonly tail: TailBudget
@@ -127,6 +129,7 @@ export function metricsText(sources: MetricSources): string {
     processMetrics(sources.process()),
     controllerMetrics(sources.controller),
     mirrorMetrics(sources.mirrors()),
+    taskMetrics(sources.health),
     telemetryMetrics(sources.late.clientTelemetry.made),
     diskMetrics(partitions, sources.isCordoned),
     remoteMetrics(partitions.all()),
@@ -311,4 +314,13 @@ function loopDelays(delay: Histogram): string {
 
 function boundsMs({ first, last, step }: typeof DELAY_EXPONENTS): number[] {
   return Array.from({ length: (last - first) / step + 1 }, (_, i) => 2 ** (first + i * step))
+}
+
+function taskMetrics(health: TaskHealth): string {
+  const failures = Map.groupBy(health.failures(), ({ task }) => task)
+  return gauge(
+    'ottla_background_task_failures',
+    'Current failures of a background task',
+    TASK_NAMES.map((task) => [{ task }, failures.get(task)?.length ?? 0]),
+  )
 }

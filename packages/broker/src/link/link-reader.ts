@@ -10,11 +10,17 @@ import type { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
 import { Fetcher } from '@ottla/client/consumer/fetcher.ts'
 import type { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
 import { listOffsets, type OffsetSpec } from '@ottla/client/offsets.ts'
+import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { batchBaseOffset, batchLastOffset } from '@ottla/protocol/records/batch.ts'
+import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
 import type { BatchRefusal } from '../partition/leader/batch-validation.ts'
 import type { Partition } from '../partition/partition.ts'
 import { GatheredPositions } from './gathered-positions.ts'
+import { LinkFailures, textOf } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
+import { placeOf } from './mirrored-offsets.ts'
+import { contradict, fetchBatches, fetchesById } from './stored-batches.ts'
 
 export interface MirroredPartition {
   readonly partition: Partition
@@ -37,10 +43,14 @@ const LOOK_MS = 500
 const ENDS_TIMEOUT_MS = 5000
 /** After an error that may pass. */
 const RETRY_MS = 10_000
+/** After the source did not respond to a check of the last batch, for example because its leader has changed. */
+const VERIFY_RETRY_MS = 1000
 /** Fetched records that wait to be appended. */
 const BUFFER_BYTES_MAX = 16 * 1024 * 1024
 /** Appended records after which the reader waits for the disk: the source may be much faster. */
 const UNSYNCED_BYTES_MAX = 16 * 1024 * 1024
+
+const COPY_AGAIN = 'delete the mirror here to copy the topic again, or promote it with --now'
 
 export class LinkReader implements AsyncDisposable {
   readonly #options: LinkReaderOptions
@@ -49,6 +59,7 @@ export class LinkReader implements AsyncDisposable {
   /** Those that are being read, by topic and partition. */
   readonly #copied = new Map<string, Mirror>()
   readonly #positions: GatheredPositions
+  readonly #failures: LinkFailures
   #isAskingEnds = false
   readonly #stop = new AbortController()
   readonly #running: Promise<void>
@@ -60,6 +71,7 @@ export class LinkReader implements AsyncDisposable {
 
   constructor(options: LinkReaderOptions) {
     this.#options = options
+    this.#failures = new LinkFailures(options)
     this.#fetcher = new Fetcher(options.client, {
       showsControl: true,
       bufferBytesMax: BUFFER_BYTES_MAX,
@@ -101,6 +113,7 @@ export class LinkReader implements AsyncDisposable {
     this.#timer?.cancel()
     await this.#fetcher[Symbol.asyncDispose]()
     await this.#running
+    this.#failures[Symbol.dispose]()
     await this.#options.client[Symbol.asyncDispose]()
   }
 
@@ -116,8 +129,8 @@ export class LinkReader implements AsyncDisposable {
     }
   }
 
-  #copy(mirror: Mirror): void {
-    const position = mirror.begin()
+  #copy(mirror: Mirror, offset?: number): void {
+    const position = mirror.begin(offset)
     this.#copied.set(placeOf(position), mirror)
     this.#positions.add(position)
   }
@@ -140,11 +153,8 @@ export class LinkReader implements AsyncDisposable {
     while (!signal.aborted) {
       try {
         const batch = await this.#fetcher.next({ ends: false, signal })
-        if (batch !== undefined) {
-          const wait = this.#append(batch)
-          this.#fetcher.release(batch)
-          if (wait !== null) await wait
-        }
+        const wait = batch === undefined ? null : this.#take(batch)
+        if (wait !== null) await wait
         const turn = this.#fetcher.share.next()
         if (turn !== null) await turn
       } catch (error) {
@@ -159,21 +169,79 @@ export class LinkReader implements AsyncDisposable {
     this.hasFailed = true
   }
 
-  /** Answers what to wait for before the next batch. */
-  #append(batch: FetchedBatch): Promise<void> | null {
+  /** Null if the partition has left the reader. It may have joined again at another offset. */
+  #mirrorOf(batch: FetchedBatch): Mirror | null {
     const mirror = this.#copied.get(placeOf(batch))
-    // The partition has left the reader, and may have joined it again at another offset.
-    if (mirror === undefined || mirror.position !== batch.position) return null
-    const refusal = mirror.partition.appendMirrored(batch.bytes)
-    if (refusal === null) return this.#keepPace(mirror.partition, batch.bytes.length)
-    this.#pause(mirror)
-    this.#refused(mirror, refusal)
-    return null
+    return mirror?.position === batch.position && !this.#stop.signal.aborted ? mirror : null
+  }
+
+  /** Returns what to wait for before the next batch. */
+  #take(batch: FetchedBatch): Promise<void> | null {
+    const mirror = this.#mirrorOf(batch)
+    if (mirror !== null && batchLastOffset(batch.bytes, 0) >= mirror.verifiedOffset) {
+      // The fetcher holds back this partition until the batch is released, and continues with the others.
+      this.#verify(mirror, batch).catch((error: unknown) => this.#fail(error))
+      return null
+    }
+    const isAppended = mirror !== null && this.#append(mirror, batch.bytes)
+    this.#fetcher.release(batch)
+    return isAppended ? this.#keepPace(mirror.partition, batch.bytes.length) : null
+  }
+
+  /**
+   * A fetch by name cannot notice that the topic was recreated. So the batches of each response are appended only if the source, asked
+   * afterwards, still has the last batch of the copy.
+   */
+  async #verify(mirror: Mirror, batch: FetchedBatch): Promise<void> {
+    const fetchedOffset = batch.position!.offset
+    const verdict = await this.#continuity(mirror).catch((error: unknown) => new Error(textOf(error)))
+    if (this.#mirrorOf(batch) === mirror) {
+      if (verdict === 'by-id' || verdict === 'continues') {
+        mirror.verifiedOffset = verdict === 'by-id' ? Number.POSITIVE_INFINITY : fetchedOffset
+        this.#fetcher.putBack(batch)
+      } else {
+        this.#pause(mirror)
+        if (verdict instanceof Error) mirror.fail(verdict.message, VERIFY_RETRY_MS)
+        else mirror.fail(`The topic was recreated or truncated in the source: ${COPY_AGAIN}`, null)
+      }
+    }
+    if (!this.#stop.signal.aborted) this.#fetcher.release(batch)
+  }
+
+  async #continuity(mirror: Mirror): Promise<'by-id' | 'continues' | 'diverged'> {
+    const { client } = this.#options
+    const bounds = { timeoutMs: ENDS_TIMEOUT_MS, signal: this.#stop.signal }
+    const place = { topic: mirror.partition.topicName, partition: mirror.partition.index }
+    if (mirror.sourceId !== ZERO_UUID && (await fetchesById(client, place, bounds))) return 'by-id'
+    const ours = await mirror.lastBatch()
+    if (ours === null) return 'continues'
+    const theirs = (await fetchBatches(client, { ...place, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
+    // If the source has deleted that batch, the mirror deletes it too.
+    return theirs !== undefined && contradict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
+  }
+
+  /** Returns whether the batch was appended. */
+  #append(mirror: Mirror, batch: Buffer): boolean {
+    // The source's log may start inside this batch. It is copied whole, and `#followStart` hides its first records.
+    const gap = mirror.isSkipping ? mirror.gapBefore(batchBaseOffset(batch, 0)) : []
+    mirror.isSkipping = false
+    return this.#appendAll(mirror, [...gap, batch])
+  }
+
+  #appendAll(mirror: Mirror, batches: readonly Buffer[]): boolean {
+    for (const batch of batches) {
+      const refusal = mirror.partition.appendMirrored(batch)
+      if (refusal === null) continue
+      this.#pause(mirror)
+      this.#refused(mirror, refusal)
+      return false
+    }
+    return true
   }
 
   #refused(mirror: Mirror, refusal: BatchRefusal): void {
     if (refusal.error === 'CORRUPT_MESSAGE')
-      mirror.fail('The source has sent a batch that overlaps with the copy', null)
+      mirror.fail(`The source has sent a batch that overlaps with the copy: ${COPY_AGAIN}`, null)
     // A new image or another log follows.
     else if (refusal.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
     else mirror.fail('The log of this mirror has failed', RETRY_MS)
@@ -198,36 +266,25 @@ export class LinkReader implements AsyncDisposable {
     // A promotion may end the copy meanwhile.
     const isCurrent = () => this.#holds(mirror) && mirror.position === null && mirror.state === 'copying'
     try {
-      const [beginning, end] = await Promise.all([this.#ask(position, 'beginning'), this.#ask(position, 'end')])
+      const [beginning, end] = [await this.#ask(position, 'beginning'), await this.#ask(position, 'end')]
       if (!isCurrent()) return
       const { logEndOffset } = mirror.partition
       const isSameTopic = !position.isOfAnother(
         this.#options.client.metadata.topic(position.topic)?.topicId ?? position.topicId,
       )
-      if (isSameTopic && beginning > logEndOffset) return this.#skipTo(mirror, beginning)
+      if (isSameTopic && beginning > logEndOffset) return this.#skipTo(mirror, { beginning, end })
       const reason = isSameTopic
         ? `The source has lost records that this mirror has (it ends at ${end}, the mirror at ${logEndOffset})`
         : 'The topic was deleted and created again in the source'
-      mirror.fail(`${reason}: delete the mirror here to copy the topic anew, or promote it with --now`, null)
-      const { topicName: topic, index: partition } = mirror.partition
-      this.#options.logger.error('A mirror has stopped', {
-        link: this.#options.link,
-        topic,
-        partition,
-        reason: mirror.error,
-      })
+      mirror.fail(`${reason}: ${COPY_AGAIN}`, null)
     } catch (unreachable) {
       if (isCurrent()) mirror.fail(textOf(unreachable), RETRY_MS)
     }
   }
 
-  /** The source has deleted everything below the offset. */
-  #skipTo(mirror: Mirror, offset: number): void {
-    for (const batch of mirror.gapBefore(offset)) {
-      const refusal = mirror.partition.appendMirrored(batch)
-      if (refusal !== null) return this.#refused(mirror, refusal)
-    }
-    this.#copy(mirror)
+  /** The source has deleted everything below `beginning`. If it has records, their first batch may start below that offset. */
+  #skipTo(mirror: Mirror, { beginning, end }: { beginning: number; end: number }): void {
+    if (beginning < end || this.#appendAll(mirror, mirror.gapBefore(beginning))) this.#copy(mirror, beginning)
   }
 
   async #ask({ topic, partition }: PartitionPosition, at: OffsetSpec): Promise<number> {
@@ -241,9 +298,18 @@ export class LinkReader implements AsyncDisposable {
         const mirror = this.#mirrors.get(partition)
         if (mirror !== undefined) this.#look(mirror, promotion)
       }
+      this.#report()
       void this.#askEnds()
       this.#lookLater()
     })
+  }
+
+  /** One report for all partitions: an unavailable source stops thousands. */
+  #report(): void {
+    const failed = this.mirrors.find(({ toldState }) => toldState === 'failed')
+    if (failed === undefined) return this.#failures.recovered('records')
+    const { topicName, index } = failed.partition
+    this.#failures.failed('records', `Cannot copy the records of "${topicName}-${index}"`, failed.error)
   }
 
   #look(mirror: Mirror, promotion: Promotion): void {
@@ -298,12 +364,4 @@ export class LinkReader implements AsyncDisposable {
     if (refusal === null) mirror.state = 'ending'
     else mirror.fail(`Cannot end this mirror: ${refusal.error}`, RETRY_MS)
   }
-}
-
-function placeOf({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
-  return `${topic} ${partition}`
-}
-
-export function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

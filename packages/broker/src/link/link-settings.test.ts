@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isChanged, linkLogin, linkSettings, ownGroups } from './link-settings.ts'
+import { isChanged, linkLogin, linkSettings, OwnGroups } from './link-settings.ts'
 
 const noFile = (path: string): never => assert.fail(`reads ${path}`)
 
@@ -41,7 +41,7 @@ test('the groups that work here are remembered by any name, and do not make the 
   const values = new Map([['topics', 'orders']])
   const ids = ['bills', 'a,b c', '50 %']
   const more = new Map([...values, ['own.groups', ids.map(encodeURIComponent).join(',')]])
-  assert.deepEqual([...ownGroups(more)], ids)
+  assert.ok(ids.every((id) => new OwnGroups(more).has(id, 'orders')))
   assert.equal(isChanged(values, more), false)
   assert.equal(isChanged(values, new Map([['topics', 'bills']])), true)
 })

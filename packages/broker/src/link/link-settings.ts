@@ -27,11 +27,24 @@ export interface LinkLogin {
   readonly sasl: SaslOptions | null
 }
 
-/** The setting in which the link remembers the groups that work here. Their ids are encoded as in a URL. */
+/** The setting in which the link records the groups that consume a mirror here. */
 export const OWN_GROUPS = 'own.groups'
 
-export function ownGroups(values: Values): ReadonlySet<string> {
-  return new Set(items(values.get(OWN_GROUPS) ?? '').map(decodeURIComponent))
+/** Each item is `GROUP/TOPIC`, with the group encoded as in a URL. Earlier releases wrote only the group, which stands for all topics. */
+export class OwnGroups {
+  readonly #items: ReadonlySet<string>
+
+  constructor(values: Values) {
+    this.#items = new Set(items(values.get(OWN_GROUPS) ?? ''))
+  }
+
+  static item(groupId: string, topic: string | null): string {
+    return encodeURIComponent(groupId) + (topic === null ? '' : `/${topic}`)
+  }
+
+  has(groupId: string, topic: string | null): boolean {
+    return this.#items.has(OwnGroups.item(groupId, topic)) || this.#items.has(OwnGroups.item(groupId, null))
+  }
 }
 
 /** Whether a link with these settings has to be opened anew. */

@@ -15,6 +15,7 @@ import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
+import { OwnGroups } from './link-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 
 const PLACE = { topic: 'orders', partition: 0 }
@@ -30,8 +31,7 @@ const MIRROR = {
 const ALL_GROUPS = {
   link: LINK.name,
   isWanted: () => true,
-  ownGroups: () => new Set<string>(),
-  onRefused: (_: string, error: Error) => assert.fail(error),
+  ownGroups: () => new OwnGroups(new Map()),
   signal: new AbortController().signal,
 }
 
@@ -51,7 +51,7 @@ test('a topic or group that is refused holds up no other, and is logged once', a
   const warnings = own.logger.lines
     .filter(({ level, fields }) => level === 'warn' && fields.link === LINK.name)
     .map(({ message }) => message)
-  const expected = ['Cannot make a mirror', 'Cannot copy the offsets of group "a group before the other"']
+  const expected = ['Cannot copy topic "a.b"', 'Cannot copy the offsets of group "a group before the other"']
   assert.deepEqual(warnings, expected)
   await clusters.set({ type: 'topic', name: 'orders' }, { 'mirror.promote': 'caught-up' })
   await clusters.reach((mirrors) => mirrors.length === 0)
@@ -114,7 +114,7 @@ test('the coordinator of a group is looked up once, and the groups that work her
   let questions = 0
   const ownGroups = () => {
     questions++
-    return new Set<string>()
+    return new OwnGroups(new Map())
   }
   const clusters = { source: client, own: client, isController: () => true }
   const offsets = new MirroredOffsets({ ...ALL_GROUPS, ...clusters, ownGroups })

@@ -6,22 +6,23 @@
  */
 import { forEachAtOnce } from '@ottla/base/each.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
-import { matchesWildcards } from '@ottla/base/wildcards.ts'
+import { Notifier } from '@ottla/base/notifier.ts'
+import { matchesAny } from '@ottla/client/admin/link-access.ts'
 import { describeMirrors } from '@ottla/client/admin/mirrors.ts'
 import {
   createPartitions,
   createTopics,
   describeConfigs,
   incrementalAlterConfigs,
+  listOffsets,
   listTopics,
   type TopicDescription,
 } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
 import { dynamicConfig, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
-import { textOf } from './link-reader.ts'
-import { type LinkSettings, ownGroups } from './link-settings.ts'
-import { mirrorSettings, settingChanges } from './mirror-settings.ts'
+import { LinkFailures } from './link-failures.ts'
+import { type LinkSettings, OwnGroups } from './link-settings.ts'
+import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 import { bringAcls, bringQuotas } from './mirrored-rights.ts'
 
@@ -39,61 +40,75 @@ export interface LinkUpkeepOptions {
 const COMPARE_MS = 30_000
 /** Between two looks at what is promoted: producers wait for it. */
 const PROMOTING_MS = 200
-
-const CANNOT_WORK = 'A link cannot work: trying again'
+const TIMEOUT_MS = 30_000
 
 export class LinkUpkeep implements AsyncDisposable {
   readonly #options: LinkUpkeepOptions
   readonly #stop = new AbortController()
-  readonly #running: Promise<void>
+  readonly #running: Promise<unknown>
   readonly #offsets: MirroredOffsets
   /** When the settings of a topic were last compared. */
   readonly #comparedMs = new Map<string, number>()
-  /** What was logged in the last round and in this one: a problem that lasts is logged once. */
-  #told: ReadonlySet<string> = new Set()
-  #telling = new Set<string>()
+  readonly #failures: LinkFailures
+  readonly #wakeUps = new Notifier()
+  #isWoken = false
   #known: { readonly topicsById: MetadataImage['topicsById']; readonly asked: readonly TopicImage[] } | null = null
 
   constructor(options: LinkUpkeepOptions) {
     this.#options = options
     const { settings, image, link } = options
+    this.#failures = new LinkFailures(options)
     this.#offsets = new MirroredOffsets({
       ...options,
-      isWanted: (groupId) => settings.groups.some((pattern) => matchesWildcards(pattern, groupId)),
-      ownGroups: () => ownGroups(dynamicConfig(image(), 'link', link).values),
-      onRefused: (groupId, error) => this.#tell(`Cannot copy the offsets of group "${groupId}"`, error),
+      isWanted: (groupId) => matchesAny(settings.groups, groupId),
+      ownGroups: () => new OwnGroups(dynamicConfig(image(), 'link', link).values),
       signal: this.#stop.signal,
     })
-    this.#running = this.#run()
+    // The source may be unavailable, which must not block a promotion.
+    this.#running = Promise.all([this.#keepFollowing(), this.#keepPromoting()])
+  }
+
+  /** Starts a round now, which also compares the settings of these topics. */
+  wake(topics: readonly string[]): void {
+    for (const name of topics) this.#comparedMs.delete(name)
+    this.#isWoken = true
+    this.#wakeUps.notifyAll()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort(new Error('The link is closed'))
     await this.#running
+    this.#failures[Symbol.dispose]()
   }
 
-  /** The source may be silent or gone, which must not hold up a promotion. */
-  async #run(): Promise<void> {
-    const { intervalMs } = this.#options.settings
-    await Promise.all([
-      this.#repeat(intervalMs, async () => {
-        this.#told = this.#telling
-        this.#telling = new Set()
-        await this.#follow()
-      }),
-      this.#repeat(PROMOTING_MS, async () => await this.#promote()),
-    ])
+  async #keepFollowing(): Promise<void> {
+    const { signal } = this.#stop
+    const { own, settings } = this.#options
+    while (!signal.aborted) {
+      this.#isWoken = false
+      await this.#attempt('source', 'Cannot list the topics of the source', async () => await this.#follow())
+      if (this.#isWoken) continue
+      const timer = own.ports.timers.after(settings.intervalMs, () => this.#wakeUps.notifyAll())
+      await this.#wakeUps.wait({ signal }).catch(() => undefined)
+      timer.cancel()
+    }
   }
 
-  async #repeat(intervalMs: number, act: () => Promise<void>): Promise<void> {
+  async #keepPromoting(): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {
-      try {
-        await act()
-      } catch (error) {
-        this.#tell(CANNOT_WORK, error)
-      }
-      await this.#options.own.ports.timers.sleep(intervalMs, { signal }).catch(() => undefined)
+      await this.#attempt('promotion', 'Cannot promote mirrors', async () => await this.#promote())
+      await this.#options.own.ports.timers.sleep(PROMOTING_MS, { signal }).catch(() => undefined)
+    }
+  }
+
+  /** Reports the failure of a step, and its recovery. The next round retries. */
+  async #attempt(subject: string, message: string, step: () => Promise<void>): Promise<void> {
+    try {
+      await step()
+      this.#failures.recovered(subject)
+    } catch (error) {
+      if (!this.#stop.signal.aborted) this.#failures.failed(subject, message, error)
     }
   }
 
@@ -107,65 +122,75 @@ export class LinkUpkeep implements AsyncDisposable {
     return this.#known.asked
   }
 
-  #tell(message: string, error: unknown): void {
-    if (this.#stop.signal.aborted) return
-    const reason = textOf(error)
-    const text = `${message}: ${reason}`
-    const isKnown = this.#told.has(text) || this.#telling.has(text)
-    this.#telling.add(text)
-    if (!isKnown) this.#options.logger.warn(message, { link: this.#options.link, reason })
-  }
-
   async #follow(): Promise<void> {
-    const { source, settings, link, own } = this.#options
+    const { source, settings, own, image } = this.#options
     const { signal } = this.#stop
-    const found = await listTopics(source, { signal })
-    const wanted = found.filter(({ name, isInternal, error }) => {
-      return error === null && !isInternal && settings.topics.some((pattern) => matchesWildcards(pattern, name))
+    const wanted = (await listTopics(source, { signal })).filter(({ name, isInternal, error }) => {
+      const mirror = image().topicsByName.get(name)
+      return error === null && !isInternal && (matchesAny(settings.topics, name) || (mirror && this.#isOurs(mirror)))
     })
     const names = new Set(wanted.map(({ name }) => name))
     for (const name of this.#comparedMs.keys()) if (!names.has(name)) this.#comparedMs.delete(name)
-    // What fails for one topic, or for the topics, must not hold up the rest.
-    const { errors } = await forEachAtOnce(wanted, async (topic) => await this.#followTopic(topic), { signal })
-    for (const error of errors) this.#tell('Cannot follow a topic of the source: trying again', error)
-    const steps = [
-      async () => await this.#offsets.bring(await describeMirrors(own, { link, signal })),
-      async () => settings.acls && (await bringAcls({ source, own, signal })),
-      async () => settings.quotas && (await bringQuotas({ source, own, signal })),
-    ]
-    for (const step of steps) await step().catch((error: unknown) => this.#tell(CANNOT_WORK, error))
+    this.#failures.retain((subject) => !subject.startsWith('topic:') || names.has(subject.slice('topic:'.length)))
+    const follow = (topic: TopicDescription) =>
+      this.#attempt(`topic:${topic.name}`, `Cannot copy topic "${topic.name}"`, () => this.#followTopic(topic))
+    await forEachAtOnce(wanted, follow, { signal })
+    await this.#attempt('groups', 'Cannot copy the offsets of groups', async () => await this.#followGroups())
+    const clusters = { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal } }
+    if (settings.acls) await this.#attempt('acls', 'Cannot copy the ACLs', async () => await bringAcls(clusters))
+    if (settings.quotas)
+      await this.#attempt('quotas', 'Cannot copy the quotas', async () => await bringQuotas(clusters))
+  }
+
+  async #followGroups(): Promise<void> {
+    const { own, link } = this.#options
+    const rejected = await this.#offsets.bring(await describeMirrors(own, { link, signal: this.#stop.signal }))
+    this.#failures.retain((subject) => !subject.startsWith('group:') || rejected.has(subject.slice('group:'.length)))
+    for (const [groupId, error] of rejected) {
+      this.#failures.failed(`group:${groupId}`, `Cannot copy the offsets of group "${groupId}"`, error)
+    }
   }
 
   async #followTopic(topic: TopicDescription): Promise<void> {
-    const { source, own, link, image } = this.#options
-    const { signal } = this.#stop
-    const mirror = image().topicsByName.get(topic.name)
-    if (mirror !== undefined && !this.#isOurs(mirror)) return
+    const { own, image } = this.#options
+    const ours = image().topicsByName.get(topic.name)
     const nowMs = own.ports.clock.monotonicMs()
-    const isComplete = mirror?.partitions.length === topic.partitions.length
+    const isComplete = ours?.partitions.length === topic.partitions.length
     if (isComplete && nowMs < (this.#comparedMs.get(topic.name) ?? Number.NEGATIVE_INFINITY) + COMPARE_MS) return
     this.#comparedMs.set(topic.name, nowMs)
+    try {
+      if (ours === undefined || this.#isOurs(ours)) await this.#reconcile(topic, ours)
+      else await this.#checkPromoted(topic.name)
+    } catch (error) {
+      this.#comparedMs.delete(topic.name)
+      throw error
+    }
+  }
+
+  /** A promotion ends each log with a batch, so an empty topic was created here. */
+  async #checkPromoted(topic: string): Promise<void> {
+    const query = { topic, partition: 0, at: 'end' } as const
+    const [end] = await listOffsets(this.#options.own, [query], { signal: this.#stop.signal })
+    if (end!.offset === 0) throw new Error('A topic of this name was created here. Delete it, and the link copies it')
+  }
+
+  async #reconcile(topic: TopicDescription, mirror: TopicImage | undefined): Promise<void> {
+    const { source, own, link, logger } = this.#options
+    const { signal } = this.#stop
     const resource = { type: 'topic', name: topic.name } as const
-    const [described] = await describeConfigs(source, [resource], { signal })
-    if (described!.error !== null) throw described!.error
-    const wanted = mirrorSettings(described!.entries)
+    const { values, adjustments } = mirrorSettings(only(await describeConfigs(source, [resource], { signal })).entries)
     if (mirror === undefined) {
-      const configs = { ...wanted, 'mirror.link': link, 'mirror.source.id': topic.topicId }
-      const [created] = await createTopics(own, [{ name: topic.name, partitions: topic.partitions.length, configs }], {
-        signal,
-      })
-      if (created!.error !== null) this.#tell('Cannot make a mirror', created!.error)
+      only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
+      const fields = { link, topic: topic.name, adjustments }
+      if (adjustments.length > 0) logger.info('Created a mirror with adjusted settings', fields)
       return
     }
     if (mirror.configs.has('mirror.promote') || !isSameTopic(mirror, topic)) return
     if (topic.partitions.length > mirror.partitions.length) {
-      const [grown] = await createPartitions(own, [{ name: topic.name, total: topic.partitions.length }], { signal })
-      if (grown!.error !== null) this.#tell('Cannot add partitions to a mirror', grown!.error)
+      only(await createPartitions(own, [{ name: topic.name, total: topic.partitions.length }], { signal }))
     }
-    const changes = settingChanges(mirror.configs, wanted)
-    if (changes.length === 0) return
-    const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
-    if (altered!.error !== null) this.#tell('Cannot change the settings of a mirror', altered!.error)
+    const changes = settingChanges(mirror.configs, values)
+    if (changes.length > 0) only(await incrementalAlterConfigs(own, [{ resource, changes }], { signal }))
   }
 
   #isOurs({ configs }: TopicImage): boolean {
@@ -198,20 +223,22 @@ export class LinkUpkeep implements AsyncDisposable {
   async #release(topics: readonly TopicImage[]): Promise<void> {
     const { own, logger, link } = this.#options
     const { signal } = this.#stop
+    let failure: Error | null = null
     for (const { name } of topics) {
       const changes = ['mirror.link', 'mirror.promote', 'mirror.source.id'].map((setting) => {
         return { name: setting, operation: 'delete', value: null } as const
       })
       const resource = { type: 'topic', name } as const
       const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
-      if (altered!.error !== null) this.#tell('Cannot promote a mirror', altered!.error)
-      else logger.info('A mirror was promoted: the topic takes records now', { link, topic: name })
+      if (altered!.error === null) logger.info('Promoted a mirror: the topic accepts writes', { link, topic: name })
+      failure ??= altered!.error
     }
+    if (failure !== null) throw failure
   }
 }
 
-/** Older clusters have no ids of topics. */
-function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescription): boolean {
-  const known = configs.get('mirror.source.id') ?? ZERO_UUID
-  return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
+/** The outcome of a request for one thing. Throws its error. */
+function only<Outcome extends { readonly error: Error | null }>([outcome]: readonly Outcome[]): Outcome {
+  if (outcome!.error !== null) throw outcome!.error
+  return outcome!
 }

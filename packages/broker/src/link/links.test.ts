@@ -106,7 +106,7 @@ test('the settings of a topic make no mirror of it, end none, and give it no oth
   }
 })
 
-test('groups continue where they were, but never beyond the copy, and never back', async () => {
+test('groups continue where they were, also backwards, but never beyond the copy', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -125,9 +125,9 @@ test('groups continue where they were, but never beyond the copy, and never back
   await commit(there, 'bills', 2)
   await clusters.time.run(2000)
   assert.equal(await offsetOf('bills'), 2)
-  await commit(there, 'bills', 0)
+  await commit(there, 'bills', 1)
   await clusters.time.run(2000)
-  assert.equal(await offsetOf('bills'), 2)
+  assert.equal(await offsetOf('bills'), 1)
   await commit(here, 'bills', 0)
   await commit(there, 'bills', 3)
   await clusters.time.run(2000)

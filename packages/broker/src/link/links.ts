@@ -3,6 +3,7 @@
  * controller. `broker-links.ts` loads this file with the first link.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
+import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Network } from '@ottla/base/network/network.ts'
 import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
@@ -10,9 +11,12 @@ import type { Random } from '@ottla/base/random.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
 import { Client, openClient } from '@ottla/client/client.ts'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { configuredNames, dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
-import { LinkReader, type MirroredPartition, textOf } from './link-reader.ts'
+import { Comparison, type Verification, type VerifyRequest } from './comparison.ts'
+import { LinkFailures, textOf } from './link-failures.ts'
+import { LinkReader, type MirroredPartition } from './link-reader.ts'
 import { isChanged, linkLogin, linkSettings } from './link-settings.ts'
 import { LinkUpkeep } from './link-upkeep.ts'
 import type { Mirror, Promotion } from './mirror.ts'
@@ -48,12 +52,16 @@ interface Open {
 
 /** Between two looks: who is the controller, which logs are open, and whether a source can be reached again. */
 const LOOK_MS = 1000
+/** At the same time. Each has its own connections to all brokers of both clusters. */
+const COMPARISONS_MAX = 8
 
 export class Links implements AsyncDisposable {
   readonly #options: LinksOptions
   readonly #open = new Map<string, Open>()
   /** Why a link has no client for its source. */
-  readonly #problems = new Map<string, string>()
+  readonly #failures = new Map<string, LinkFailures>()
+  readonly #comparisons = new Set<Promise<unknown>>()
+  readonly #stop = new AbortController()
   #image: MetadataImage
   #timer: Timer | null = null
   /** Changes come one after the other. */
@@ -76,9 +84,41 @@ export class Links implements AsyncDisposable {
     for (const [link, { reader }] of this.#open) for (const mirror of reader.mirrors) yield { link, mirror }
   }
 
+  /** Rejects with ProtocolError. The caller has checked that the link exists. */
+  async verify(request: VerifyRequest): Promise<Verification> {
+    if (this.#comparisons.size >= COMPARISONS_MAX) {
+      throw new ProtocolError(
+        'THROTTLING_QUOTA_EXCEEDED',
+        `${COMPARISONS_MAX} comparisons are in progress: retry later`,
+      )
+    }
+    const comparing = this.#compare(request)
+    this.#comparisons.add(comparing)
+    try {
+      const verification = await comparing
+      const pending = verification.differences.filter(({ status, lag }) => status === 'pending' && lag === 0)
+      const topics = pending.flatMap(({ name }) => /^settings:(.*)/.exec(name)?.[1] ?? [])
+      if (pending.length > 0) this.#open.get(request.link)?.upkeep?.work.wake(topics)
+      return verification
+    } catch (error) {
+      throw new ProtocolError('BROKER_NOT_AVAILABLE', textOf(error))
+    } finally {
+      this.#comparisons.delete(comparing)
+    }
+  }
+
+  /** New clients have no cached metadata. */
+  async #compare(request: VerifyRequest): Promise<Verification> {
+    await using source = this.#sourceClient(request.link, dynamicConfig(this.#image, 'link', request.link).values)
+    await using own = await this.#ownClient(request.link)
+    return await new Comparison(request, { source, own, image: () => this.#image, signal: this.#stop.signal }).run()
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true
     this.#timer?.cancel()
+    this.#stop.abort(new Error('The broker is shutting down'))
+    await Promise.allSettled(this.#comparisons)
     await this.#changing
     for (const name of [...this.#open.keys()]) await this.#close(name)
   }
@@ -97,23 +137,23 @@ export class Links implements AsyncDisposable {
       const isGone = !names.has(name) || reader.hasFailed
       if (isGone || isChanged(values, dynamicConfig(this.#image, 'link', name).values)) await this.#close(name)
     }
+    for (const [name, failures] of this.#failures) {
+      if (names.has(name)) continue
+      failures[Symbol.dispose]()
+      this.#failures.delete(name)
+    }
     for (const name of names) {
       if (this.#isOver) return
+      const failures = getOrInsert(this.#failures, name, () => new LinkFailures({ ...this.#options, link: name }))
       try {
         const open = this.#open.get(name) ?? this.#openLink(name)
         open.reader.publish(this.#ledMirrors(name))
         await this.#followController(name, open)
-        this.#problems.delete(name)
+        failures.recovered('connection')
       } catch (error) {
-        this.#tell(name, textOf(error))
+        failures.failed('connection', 'Cannot open a link to another cluster', error)
       }
     }
-  }
-
-  #tell(link: string, reason: string): void {
-    if (this.#problems.get(link) === reason) return
-    this.#problems.set(link, reason)
-    this.#options.logger.warn('Cannot open a link to another cluster: trying again', { link, reason })
   }
 
   #openLink(name: string): Open {
@@ -136,13 +176,18 @@ export class Links implements AsyncDisposable {
     return new Client({ bootstrap, clientId: `ottla-link-${name}`, ...(sasl && { sasl }) }, ports)
   }
 
+  async #ownClient(name: string): Promise<Client> {
+    const { clock, timers, random, ownAddress } = this.#options
+    const ports = { network: new OwnNetwork(this.#options), clock, timers, random }
+    return await openClient({ bootstrap: ownAddress(), clientId: `link-${name}`, ports })
+  }
+
   async #followController(name: string, open: Open): Promise<void> {
-    const { isController, clock, timers, random, logger, ownAddress } = this.#options
+    const { isController, logger } = this.#options
     if (isController() === (open.upkeep !== null)) return
     if (open.upkeep !== null) return await this.#endUpkeep(open)
     const source = this.#sourceClient(name, open.values)
-    const ports = { network: new OwnNetwork(this.#options), clock, timers, random }
-    const own = await openClient({ bootstrap: ownAddress(), clientId: `link-${name}`, ports })
+    const own = await this.#ownClient(name)
     const settings = linkSettings(open.values)
     const image = () => this.#image
     const work = new LinkUpkeep({ link: name, settings, source, own, image, isController, logger })

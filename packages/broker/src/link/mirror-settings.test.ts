@@ -16,10 +16,26 @@ test('a mirror keeps what its source keeps, also where the brokers of the source
     entry('leader.replication.throttled.replicas', '*'),
     entry('redpanda.remote.write', 'true'),
   ]
-  assert.deepEqual(mirrorSettings(entries), {
+  assert.deepEqual(mirrorSettings(entries).values, {
     'retention.ms': '-1',
     'cleanup.policy': 'delete',
     'segment.bytes': '1048576',
+  })
+})
+
+test('a setting that this cluster rejects is brought into its range or left out, and reported', () => {
+  const entries = [
+    entry('segment.bytes', '100000'),
+    entry('message.format.version', '2.1'),
+    entry('compression.type', 'x'),
+  ]
+  assert.deepEqual(mirrorSettings(entries), {
+    values: { 'segment.bytes': '1048576' },
+    adjustments: [
+      'segment.bytes=100000 is out of range, and is 1048576 here',
+      'message.format.version=2.1 is not copied',
+      'compression.type=x is not copied',
+    ],
   })
 })
 

@@ -1,6 +1,9 @@
 /** Which settings a mirror topic takes over from its source. Pure. */
-import type { ConfigChange, ConfigEntry } from '@ottla/client/admin.ts'
-import { TOPIC_KEYS } from '../config.ts'
+import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin.ts'
+import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { canonical, violation } from '../config/values.ts'
+import { type ConfigKey, TOPIC_KEYS } from '../config.ts'
+import type { TopicImage } from '../metadata/image/metadata-image.ts'
 
 /**
  * These decide which records a topic keeps and takes. Their values are taken over also where the source has them from its brokers,
@@ -20,12 +23,48 @@ const EFFECTIVE: ReadonlySet<string> = new Set([
 /** What belongs to the brokers of a cluster, and not to the topic. */
 const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^preallocate$/
 
-export function mirrorSettings(entries: readonly ConfigEntry[]): Readonly<Record<string, string>> {
-  const taken = entries.filter(({ name, value, source }) => {
-    const isTaken = source === 'topic' || EFFECTIVE.has(name)
-    return value !== null && isTaken && TOPIC_KEYS.has(name) && !OF_BROKERS.test(name)
-  })
-  return Object.fromEntries(taken.map(({ name, value }) => [name, value!]))
+export interface MirrorSettings {
+  readonly values: Readonly<Record<string, string>>
+  /** A sentence for each setting of the topic that the mirror does not get as it is. */
+  readonly adjustments: readonly string[]
+}
+
+export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings {
+  const values: Record<string, string> = {}
+  const adjustments: string[] = []
+  for (const { name, value, source } of entries) {
+    if (value === null || (source !== 'topic' && !EFFECTIVE.has(name))) continue
+    const key = OF_BROKERS.test(name) ? undefined : TOPIC_KEYS.get(name)
+    const valid = key === undefined ? null : nearestValid(key, value)
+    if (valid !== null) values[name] = valid
+    if (valid === null) adjustments.push(`${name}=${value} is not copied`)
+    else if (violation(key!, value) !== null) adjustments.push(`${name}=${value} is out of range, and is ${valid} here`)
+  }
+  return { values, adjustments }
+}
+
+/** Earlier versions of Kafka have wider ranges. Null if no valid value is near. */
+function nearestValid(key: ConfigKey, value: string): string | null {
+  if (violation(key, value) === null) return canonical(key, value)
+  const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } = key.valid
+  const number = Number(value)
+  // Kafka treats every negative retention as unlimited, and −1 is the least value of such a setting.
+  if (number < min) return String(min)
+  return number > max ? String(max) : null
+}
+
+export function newMirror(
+  { name, topicId, partitions }: TopicDescription,
+  { link, values }: { readonly link: string } & Pick<MirrorSettings, 'values'>,
+): NewTopic {
+  const configs = { ...values, 'mirror.link': link, 'mirror.source.id': topicId }
+  return { name, partitions: partitions.length, configs }
+}
+
+/** Kafka before 2.8 has no topic ids. */
+export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescription): boolean {
+  const known = configs.get('mirror.source.id') ?? ZERO_UUID
+  return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
 }
 
 /** A new topic gets it together with its default number of replicas. Without it, one lost machine could lose acknowledged records. */

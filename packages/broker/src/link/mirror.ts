@@ -33,6 +33,10 @@ export class Mirror {
   position: PartitionPosition | null = null
   /** The source has these records in the end, so the copy must have them before it ends. Null until that was asked. */
   lastOffset: number | null = null
+  /** The copy skips offsets that the source has deleted. The next batch shows where they end. */
+  isSkipping = false
+  /** The batches fetched below this offset are known to continue this log, and not to be of a recreated topic. */
+  verifiedOffset = 0
   /** Since when the source has had a record that is missing here. Null: nothing is missing. */
   #behindSinceMs: number | null = null
   #sourceOffset = -1
@@ -45,13 +49,15 @@ export class Mirror {
     this.#clock = options.clock
   }
 
-  /** Where to continue in the source. */
-  begin(): PartitionPosition {
-    const { topicName: topic, index: partition, logEndOffset: offset, lastRecordEpoch } = this.partition
+  /** Where to continue in the source: at the end of the copy, or at the source's start if that is later. */
+  begin(offset = this.partition.logEndOffset): PartitionPosition {
+    const { topicName: topic, index: partition, logEndOffset, lastRecordEpoch } = this.partition
+    this.isSkipping = offset > logEndOffset
+    this.verifiedOffset = 0
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
     // The source says so if it lacks records that this copy has.
-    if (offset > 0) position.lastEpoch = lastRecordEpoch
+    if (offset > 0 && !this.isSkipping) position.lastEpoch = lastRecordEpoch
     this.position = position
     this.#answerCount = 0
     this.#answeredMs = this.#clock.monotonicMs()
@@ -66,6 +72,7 @@ export class Mirror {
    */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset, lastRecordEpoch } = this.partition
+    if (offset <= logEndOffset) return []
     const leaderEpoch = Math.max(0, lastRecordEpoch)
     const open = log.producers.described().filter(({ currentTxnFirstOffset }) => currentTxnFirstOffset >= 0)
     const aborted = open.slice(0, offset - logEndOffset)
@@ -121,21 +128,23 @@ export class Mirror {
    * itself was.
    */
   async hasEnded(promotion: Promotion): Promise<boolean> {
-    const { logStartOffset, logEndOffset, topicId } = this.partition
     // Without this, a broker that starts would read the last batches of thousands of mirrors at once.
-    if (promotion === null || logEndOffset === logStartOffset) return false
-    const request = {
-      offset: logEndOffset - 1,
-      maxBytes: LAST_BATCH_BYTES_MAX,
-      minOneBatch: true,
-    }
+    const last = promotion === null ? null : await this.lastBatch()
+    if (last === null || !isControl(batchAttributes(last, 0))) return false
+    const ended = endedMirrorOf(last)
+    // Earlier versions do not write the topic.
+    return ended === null || ended === this.partition.topicId
+  }
+
+  /** Null if the log is empty. */
+  async lastBatch(): Promise<Buffer | null> {
+    const { logStartOffset, logEndOffset } = this.partition
+    if (logEndOffset === logStartOffset) return null
+    const request = { offset: logEndOffset - 1, maxBytes: LAST_BATCH_BYTES_MAX, minOneBatch: true }
     const lease = await this.partition.read(request, 'follower')
     try {
       const bytes = Buffer.concat(lease.parts)
-      if (nextBatchAt(bytes, 0) < 0) return false
-      const ended = isControl(batchAttributes(bytes, 0)) ? endedMirrorOf(bytes) : undefined
-      // Earlier versions do not write the topic.
-      return ended === null || ended === topicId
+      return nextBatchAt(bytes, 0) < 0 ? null : bytes
     } finally {
       lease.release()
     }

@@ -1,30 +1,30 @@
 /**
- * Brings the offsets of groups from the source of a link: never beyond what is copied, and never back.
+ * Copies the offsets of groups from the source of a link, topic by topic and never beyond the copied records. An offset moves backwards
+ * only if it is known to be the link's own.
  *
- * A group that works here keeps its own offsets. It shows that by members, or by an offset that this link has not committed. The
- * settings of the link remember such groups, because another controller may continue while the group rests.
+ * A group that consumes a mirror here keeps its offsets of that topic. It shows that by a subscription, or by an offset that this link has
+ * not committed. The settings of the link record such groups, because another controller may continue while the group is idle.
  */
 import { forEachAtOnce } from '@ottla/base/each.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { MirrorDescription } from '@ottla/client/admin/mirrors.ts'
-import { alterGroupOffsets, incrementalAlterConfigs, listGroups } from '@ottla/client/admin.ts'
+import { incrementalAlterConfigs, listGroups } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import { type CommittedOffset, fetchOnce, type NewOffset } from '@ottla/client/consumer/group/offset-requests.ts'
+import { type CommittedOffset, commitOnce, fetchOnce } from '@ottla/client/consumer/group/offset-requests.ts'
 import { Coordinator } from '@ottla/client/coordinator.ts'
+import { withRetries } from '@ottla/client/retry.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { OWN_GROUPS } from './link-settings.ts'
+import { OWN_GROUPS, OwnGroups } from './link-settings.ts'
+import type { Bounds } from './stored-batches.ts'
 
 export interface MirroredOffsetsOptions {
   readonly link: string
   readonly source: Client
   readonly own: Client
   readonly isWanted: (groupId: string) => boolean
-  /** The groups that work here. */
-  readonly ownGroups: () => ReadonlySet<string>
+  readonly ownGroups: () => OwnGroups
   /** Another controller commits offsets for the link as soon as this broker is not the controller any more. */
   readonly isController: () => boolean
-  /** Called for a group whose offsets cannot be copied. */
-  readonly onRefused: (groupId: string, error: Error) => void
   readonly signal: AbortSignal
 }
 
@@ -35,122 +35,158 @@ interface FollowedGroup {
   /** Remembered, because there may be thousands of groups to ask for every few seconds. */
   readonly there: Coordinator
   readonly here: Coordinator
-  /** What this link has committed, by partition. Null while that is not known for sure. */
-  committed: Map<string, number> | null
+  /** The offsets here that are known to be the link's own, by partition. */
+  readonly committed: Map<string, number>
 }
+
+interface FollowedTopic {
+  readonly topic: string
+  /** The offsets of the source, limited to the copied records. */
+  readonly wanted: readonly CommittedOffset[]
+  readonly ours: Offsets
+}
+
+/** For the requests of one group. The next round retries. */
+const TIMEOUT_MS = 5000
 
 export class MirroredOffsets {
   readonly #options: MirroredOffsetsOptions
   readonly #groups = new Map<string, FollowedGroup>()
   /** Two rounds at the same time would take the offsets of each other for those of the group. */
-  #round: Promise<void> = Promise.resolve()
+  #round: Promise<unknown> = Promise.resolve()
 
   constructor(options: MirroredOffsetsOptions) {
     this.#options = options
   }
 
   /**
-   * Rejects if a cluster cannot be reached, or if a group cannot be read at the moment. All other groups have their offsets then. A group
-   * that is refused for good does not count.
+   * Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is unavailable, or if a group cannot be
+   * read at the moment; all other groups have their offsets then.
    */
-  async bring(mirrors: readonly MirrorDescription[]): Promise<void> {
+  async bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
     const round = this.#round.then(async () => await this.#bring(mirrors))
     this.#round = round.catch(() => undefined)
-    await round
+    return await round
   }
 
-  async #bring(mirrors: readonly MirrorDescription[]): Promise<void> {
-    const { source, isWanted, ownGroups, onRefused, signal } = this.#options
+  async #bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
+    const { source, isWanted, ownGroups, signal } = this.#options
     const ends = new Map(mirrors.map((mirror) => [placeOf(mirror), mirror.endOffset]))
-    if (ends.size === 0) return
+    const rejected = new Map<string, Error>()
+    if (ends.size === 0) return rejected
     // Share groups have no committed offsets.
     const groups = (await listGroups(source, { signal })).filter(({ type }) => type !== 'share')
     const groupIds = groups.map(({ groupId }) => groupId).filter(isWanted)
     const present = new Set(groupIds)
     for (const groupId of this.#groups.keys()) if (!present.has(groupId)) this.#groups.delete(groupId)
-    const working = ownGroups()
+    const marks = ownGroups()
     let passing: Error | null = null
     const follow = async (groupId: string): Promise<void> => {
       // Each of thousands of groups would wait for the same cluster.
       if (passing !== null && !(passing instanceof ProtocolError)) return
       try {
-        await this.#follow(this.#groupOf(groupId), { ends, isOwn: working.has(groupId) })
+        await this.#follow(this.#groupOf(groupId), { ends, marks })
       } catch (error) {
-        if (error instanceof ProtocolError && !error.retriable) onRefused(groupId, error)
+        if (error instanceof ProtocolError && !error.retriable) rejected.set(groupId, error)
         else passing = error as Error
       }
     }
     await forEachAtOnce(groupIds, follow, { signal })
     if (passing !== null) throw passing
+    return rejected
   }
 
   #groupOf(groupId: string): FollowedGroup {
     const { source, own } = this.#options
     return getOrInsert(this.#groups, groupId, () => {
-      return { groupId, there: new Coordinator(source, groupId), here: new Coordinator(own, groupId), committed: null }
+      const [there, here] = [new Coordinator(source, groupId), new Coordinator(own, groupId)]
+      return { groupId, there, here, committed: new Map() }
     })
   }
 
-  async #follow(group: FollowedGroup, { ends, isOwn }: { ends: Offsets; isOwn: boolean }): Promise<void> {
-    const { signal } = this.#options
-    const { groupId, there, here } = group
-    const theirs = (await committedIn(there, signal)).filter((row) => ends.has(placeOf(row)))
+  async #follow(group: FollowedGroup, { ends, marks }: { ends: Offsets; marks: OwnGroups }): Promise<void> {
+    const { groupId, there, here, committed } = group
+    const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
+    const theirs = (await committedIn(there, bounds)).filter((row) => ends.has(placeOf(row)))
     if (theirs.length === 0) return
-    const ours = new Map((await committedIn(here, signal)).map((row) => [placeOf(row), row.offset]))
-    // The group was deleted here, so it can begin anew.
-    if (isOwn && ours.size === 0) await this.#remember(groupId, 'subtract')
-    else if (isOwn) return
-    const isAnothers = (place: string): boolean => {
-      const [present, committed] = [ours.get(place), group.committed?.get(place)]
-      return present !== undefined && committed !== undefined && present !== committed
+    const rows = await committedIn(here, bounds)
+    const ours = new Map(rows.map((row) => [placeOf(row), row.offset]))
+    if (marks.has(groupId, null)) {
+      // The group was deleted here, so it follows the source again.
+      if (rows.length === 0) await this.#mark('subtract', OwnGroups.item(groupId, null))
+      return
     }
-    if (theirs.map(placeOf).some(isAnothers)) return await this.#remember(groupId, 'append')
-    const offsets = theirs.flatMap((row) => {
-      const { topic, partition, metadata } = row
-      const offset = Math.min(row.offset, ends.get(placeOf(row))!)
-      return (ours.get(placeOf(row)) ?? -1) >= offset ? [] : [{ topic, partition, offset, metadata }]
+    let failure: unknown = null
+    for (const [topic, some] of Map.groupBy(theirs, (row) => row.topic)) {
+      if (marks.has(groupId, topic)) {
+        for (const row of some) committed.delete(placeOf(row))
+        if (rows.some((row) => row.topic === topic)) continue
+        await this.#mark('subtract', OwnGroups.item(groupId, topic))
+      }
+      const wanted = some.map((row) => ({ ...row, offset: Math.min(row.offset, ends.get(placeOf(row))!) }))
+      await this.#followTopic(group, { topic, wanted, ours }).catch((error: unknown) => {
+        failure ??= error
+      })
+    }
+    if (failure !== null) throw failure
+  }
+
+  async #followTopic(group: FollowedGroup, { topic, wanted, ours }: FollowedTopic): Promise<void> {
+    const { groupId, committed } = group
+    const isForeign = (row: CommittedOffset): boolean => {
+      const [present, own] = [ours.get(placeOf(row)), committed.get(placeOf(row))]
+      return present !== undefined && own !== undefined && present !== own && present !== row.offset
+    }
+    if (wanted.some(isForeign)) return await this.#mark('append', OwnGroups.item(groupId, topic))
+    // An offset that equals the source's is as good as the link's own. So a new controller learns which ones are.
+    for (const row of wanted) if (ours.get(placeOf(row)) === row.offset) committed.set(placeOf(row), row.offset)
+    const offsets = wanted.filter((row) => {
+      const present = ours.get(placeOf(row)) ?? -1
+      return present < row.offset || (present > row.offset && committed.has(placeOf(row)))
     })
-    if (offsets.length > 0) await this.#commit(group, offsets)
+    if (offsets.length === 0 || (await this.#commit(group, offsets))) return
+    const hasOffsets = wanted.some((row) => ours.has(placeOf(row)))
+    if (hasOffsets) await this.#mark('append', OwnGroups.item(groupId, topic))
   }
 
-  async #commit(group: FollowedGroup, offsets: readonly NewOffset[]): Promise<void> {
-    const { own, signal } = this.#options
-    const { groupId } = group
-    const committed = group.committed ?? new Map<string, number>()
-    // If the answer is lost, the offsets may be committed or not.
-    group.committed = null
-    const outcomes = await alterGroupOffsets(own, groupId, { offsets, signal })
-    const refused = outcomes.filter(({ error }) => error !== null)
-    const places = new Set(refused.map(placeOf))
-    for (const row of offsets) if (!places.has(placeOf(row))) committed.set(placeOf(row), row.offset)
-    group.committed = committed
-    const refusal = refused[0]?.error
-    if (refusal == null) return
-    if (!hasMembers(refusal)) throw refusal
-    await this.#remember(groupId, 'append')
+  /** Returns false if a member here subscribes to the topic. */
+  async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
+    // If the response is lost, the offsets may be committed or not.
+    for (const row of rows) committed.delete(placeOf(row))
+    const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
+    const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
+    const commit = { offsets, identity: null, unlessSubscribed: true, ...bounds }
+    const outcomes = await retried(here, bounds, async () => await commitOnce(here, commit))
+    const failed = outcomes.filter(({ error }) => error !== 'NONE')
+    const places = new Set(failed.map(placeOf))
+    for (const row of rows) if (!places.has(placeOf(row))) committed.set(placeOf(row), row.offset)
+    const [first] = failed
+    // A coordinator of an earlier release rejects the commit whenever the group has members.
+    if (first?.error === 'GROUP_SUBSCRIBED_TO_TOPIC' || first?.error === 'UNKNOWN_MEMBER_ID') return false
+    if (first === undefined) return true
+    const place = `"${first.topic}-${first.partition}" in group "${groupId}"`
+    throw new ProtocolError(first.error, `Cannot commit the offset of ${place}: ${first.error}`)
   }
 
-  async #remember(groupId: string, operation: 'append' | 'subtract'): Promise<void> {
+  async #mark(operation: 'append' | 'subtract', value: string): Promise<void> {
     const { own, link: name, isController, signal } = this.#options
     // The offset may be from the next controller.
     if (!isController()) return
-    const changes = [{ name: OWN_GROUPS, operation, value: encodeURIComponent(groupId) }]
+    const changes = [{ name: OWN_GROUPS, operation, value }]
     const [outcome] = await incrementalAlterConfigs(own, [{ resource: { type: 'link', name }, changes }], { signal })
     if (outcome!.error !== null) throw outcome!.error
   }
 }
 
-function hasMembers({ error }: ProtocolError): boolean {
-  return error === 'UNKNOWN_MEMBER_ID' || error === 'NON_EMPTY_GROUP'
+export async function committedIn(coordinator: Coordinator, bounds: Bounds): Promise<CommittedOffset[]> {
+  const call = { partitions: null, identity: null, ...bounds }
+  return await retried(coordinator, bounds, async () => await fetchOnce(coordinator, call))
 }
 
-async function committedIn(coordinator: Coordinator, signal: AbortSignal): Promise<CommittedOffset[]> {
-  const ask = async () => await fetchOnce(coordinator, { partitions: null, identity: null, signal })
-  return await ask().catch(async (error: unknown) => {
-    // Another broker may coordinate the group since the last round.
-    if (error instanceof ProtocolError && error.retriable) return await ask()
-    throw error
-  })
+/** The coordinator may have moved, or may be loading. */
+async function retried<T>({ client }: Coordinator, bounds: Bounds, attempt: () => Promise<T>): Promise<T> {
+  const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
+  return await withRetries(attempt, { backoff: client.backoff, ports: client.ports, canRetry, ...bounds })
 }
 
 interface Place {
@@ -158,6 +194,6 @@ interface Place {
   readonly partition: number
 }
 
-function placeOf({ topic, partition }: Place): string {
+export function placeOf({ topic, partition }: Place): string {
   return `${topic} ${partition}`
 }

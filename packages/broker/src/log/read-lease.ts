@@ -1,4 +1,6 @@
 /** Owns what a read of a log is asked for, and what it returns: bytes that do not change until they are released. */
+import { BATCH_OVERHEAD } from '@ottla/protocol/records/batch.ts'
+import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
 
 /**
  * What a read of a file does while the budget of replies is used up: wait for its memory, read nothing, or take the memory
@@ -23,7 +25,18 @@ export interface ReadLease {
   readonly bytes: number
   /** Whether its memory counts in the budget of replies already. If not, the memory was there before the read. */
   readonly isCounted: boolean
+  /** It holds only the empty batch that stands for the end of a mirror's copy. */
+  readonly isMirrorEnd?: boolean
   release(): void
+}
+
+/** The same batches without Ottla's own control records, which only replicas may get. The result takes over the lease. */
+export function forClients(lease: ReadLease): ReadLease {
+  if (lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
+  const parts = lease.parts.map(withoutMirrorEnds)
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0)
+  const { isCounted } = lease
+  return { parts, bytes, isCounted, isMirrorEnd: bytes === BATCH_OVERHEAD, release: () => lease.release() }
 }
 
 /** Nothing was read in time. A later read may find it in memory. */

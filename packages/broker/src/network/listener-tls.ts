@@ -3,6 +3,7 @@
  * once it has stopped changing: the next connections get the new certificate. Files that cannot be used change nothing. Also
  * makes the principals of clients from their certificates.
  */
+
 import { X509Certificate } from 'node:crypto'
 import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -18,6 +19,7 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { type BrokerConfig, ConfigError } from '../config.ts'
 import { ANONYMOUS } from '../handlers/request/request-context.ts'
+import { taskFields } from '../health/task-health.ts'
 import { subjectName } from '../security/distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from '../security/principal-rules.ts'
 
@@ -159,11 +161,14 @@ export class ListenerTls implements Disposable {
       const isApart = this.#options.isBetweenBrokers && !isAccepted(this.#settings, settings)
       ;[this.#settings, this.#peer, this.#visitor] = [settings, peer, null]
       this.#isExpiryTold = false
-      logger.info(`Listener ${name} uses the changed certificates from now on`)
+      logger.info(`Listener ${name} uses the changed certificates from now on`, taskFields('certificate-reload', name))
       if (isApart) logger.warn(APART)
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error
-      logger.error(`Listener ${name} keeps its old certificates: ${error.message}`)
+      logger.error(
+        `Listener ${name} keeps its old certificates: ${error.message}`,
+        taskFields('certificate-reload', name),
+      )
     }
   }
 
@@ -171,7 +176,10 @@ export class ListenerTls implements Disposable {
     const { name, clock, logger } = this.#options
     if (this.#isExpiryTold || endMsOf(this.#settings) > clock.wallMs()) return
     this.#isExpiryTold = true
-    logger.error(`The certificate of listener ${name} has expired, so clients refuse it: replace the key store`)
+    logger.error(
+      `The certificate of listener ${name} has expired, so clients refuse it: replace the key store`,
+      taskFields('certificate-reload', name),
+    )
   }
 
   [Symbol.dispose](): void {

@@ -7,6 +7,7 @@
  * written, the record is finished all the same, as in Kafka, and the log says so. A letter comes without the key and the value if they
  * cannot be read, or if it is too large for the topic with them.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { repeat } from '@ottla/base/time/repeat.ts'
@@ -18,6 +19,7 @@ import { batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records/batch-builder.ts'
 import { recordsOf } from '@ottla/protocol/records/record.ts'
 import type { BrokerConfig } from '../config.ts'
+import { taskFields } from '../health/task-health.ts'
 import { LATE_LEASE } from '../log/read-lease.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
@@ -108,7 +110,7 @@ export class DeadLetters {
       const [offset] = givenUp.map(({ first }) => first)
       logger.warn(
         `Cannot write dead letters to "${name}": records that the group has given up are only in their own topic. Look at errors.deadletterqueue.topic.name of the group, and whether that topic has errors.deadletterqueue.group.enable=true`,
-        { ...from, offset, error },
+        { ...taskFields('dead-letters'), ...from, offset, error },
       )
     }
   }

@@ -11,7 +11,14 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 import { nextTurn } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE, type WhenFull } from '../log/read-lease.ts'
+import {
+  EMPTY_LEASE,
+  forClients,
+  type ReadLease,
+  type ReadRequest,
+  SKIPPED_LEASE,
+  type WhenFull,
+} from '../log/read-lease.ts'
 import type { WithProbes } from '../probes/probes.ts'
 import type { LogBatch } from './in-flight-records.ts'
 import { batchesWith, endOf, logBatches } from './log-batches.ts'
@@ -255,7 +262,7 @@ async function readFrom({ from, offset, maxOffset }: Begun, limits: Omit<ReadReq
   const lease = await partition.read({ offset: start(), maxOffset, ...limits }, reader)
   // Where compaction has removed all that could be acquired, the delayed records behind it show that it is gone.
   const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
-  return mayBeGone ? partition.read({ offset: start(), ...limits }, reader) : lease
+  return forClients(mayBeGone ? await partition.read({ offset: start(), ...limits }, reader) : lease)
 }
 
 /** Why no records of the partition can be acquired here; null if they can. */

@@ -7,9 +7,17 @@ import { describeMirrors, type MirrorDescription } from '@ottla/client/admin/mir
 import { incrementalAlterConfigs } from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import type { SaslOptions } from '@ottla/client/sasl.ts'
 import { NOW_MS, type Settings, StillWorld } from './still-world.ts'
 
 export const LINK = { type: 'link', name: 'old' } as const
+
+/** The settings of a link to the source of `startSecured`. */
+export const SECURED_LOGIN = {
+  'security.protocol': 'SASL_PLAINTEXT',
+  'sasl.mechanism': 'PLAIN',
+  'sasl.jaas.config': 'PlainLoginModule required username="link" password="secret";',
+}
 
 export class LinkedClusters implements AsyncDisposable {
   readonly time = new FakeTime({ wallMs: NOW_MS })
@@ -20,25 +28,45 @@ export class LinkedClusters implements AsyncDisposable {
   here!: Client
 
   static async start(settings: Settings = {}, ownSettings: Settings = {}): Promise<LinkedClusters> {
+    return await LinkedClusters.#start({ source: settings, own: { ...settings, ...ownSettings } })
+  }
+
+  /** Both have an authorizer, and `there` and `here` are superusers. The source also has the user `link`, without ACLs. */
+  static async startSecured(): Promise<LinkedClusters> {
+    const own = {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': 'User:ANONYMOUS;User:admin',
+    }
+    const source = {
+      ...own,
+      'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
+      'sasl.enabled.mechanisms': 'PLAIN',
+      'listener.name.plaintext.plain.sasl.jaas.config':
+        'PlainLoginModule required user_admin="secret" user_link="secret";',
+    }
+    return await LinkedClusters.#start({ source, own }, { mechanism: 'plain', username: 'admin', password: 'secret' })
+  }
+
+  static async #start(settings: { source: Settings; own: Settings }, sasl?: SaslOptions): Promise<LinkedClusters> {
     const clusters = new LinkedClusters()
     const { time, network } = clusters
-    const worldOf = (host: string, more: Settings = {}) =>
+    const worldOf = (host: 'source' | 'own') =>
       StillWorld.start({
         time,
         network,
         host,
-        settings: { 'advertised.listeners': `PLAINTEXT://${host}:9092`, ...settings, ...more },
+        settings: { 'advertised.listeners': `PLAINTEXT://${host}:9092`, ...settings[host] },
       })
     clusters.source = await worldOf('source')
-    clusters.own = await worldOf('own', ownSettings)
-    clusters.there = await clusters.client('source')
+    clusters.own = await worldOf('own')
+    clusters.there = await clusters.client('source', sasl)
     clusters.here = await clusters.client('own')
     return clusters
   }
 
-  async client(host: string): Promise<Client> {
+  async client(host: string, sasl?: SaslOptions): Promise<Client> {
     const ports = { network: this.network.join('client'), clock: this.time, timers: this.time, random: seededRandom(3) }
-    return await this.until(openClient({ bootstrap: `${host}:9092`, ports }))
+    return await this.until(openClient({ bootstrap: `${host}:9092`, ports, ...(sasl && { sasl }) }))
   }
 
   until<T>(promise: Promise<T>): Promise<T> {

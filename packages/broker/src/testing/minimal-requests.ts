@@ -76,6 +76,10 @@ export function minimalRequest(key: number, version: number, { topics = false } 
       return { topics: [{ name: 't' }], responsePartitionLimit: 100 }
     case 10_000:
       return { link: null }
+    case 10_010:
+      return {}
+    case 10_011:
+      return { link: 'l', topics: null, timeoutMs: 0, records: false, resumeFrom: [] }
     case 10_002:
       return { topic: 't' }
     default:

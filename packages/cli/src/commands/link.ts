@@ -1,19 +1,28 @@
-/** Owns `ottla link`: links to other clusters, whose topics are copied to this one. */
+/** Owns the commands of `ottla link` that create, change, list and delete links to other clusters. */
 
 import { matchesWildcards } from '@ottla/base/wildcards.ts'
 import { listConfigResources } from '@ottla/client/admin/configs.ts'
-import { describeMirrors, type MirrorDescription, worstState } from '@ottla/client/admin/mirrors.ts'
-import { type ConfigChange, describeConfigs, incrementalAlterConfigs, listTopics } from '@ottla/client/admin.ts'
+import { hasError, missingPermission, surveySource } from '@ottla/client/admin/link-access.ts'
+import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
+import {
+  type ConfigChange,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listAcls,
+  listQuotas,
+  listTopics,
+} from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { fileSettings } from '../client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { throwFirst } from '../exit-codes.ts'
+import { DeniedError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
 import { untilAnswered } from '../repeated-changes.ts'
+import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
 
-interface CreateOptions extends BrokerOptions {
+interface CreateOptions extends BrokerOptions, AcceptOptions {
   readonly from: string
   readonly topics: string
   readonly groups: string
@@ -31,10 +40,9 @@ type Values = Readonly<Record<string, string>>
 
 /** The settings of a login that the link takes from the file as they are. */
 const LOGIN = ['security.protocol', 'sasl.mechanism', 'sasl.jaas.config', 'ssl.endpoint.identification.algorithm']
+const IS_NAME = /\.(protocol|mechanism)$/
 /** All settings of a link for its connection. */
 const IS_LOGIN = /^(security|sasl|ssl)\./
-/** Between two looks at the copies that end. */
-const LOOK_MS = 500
 
 export async function create(context: CommandContext, name: string, options: CreateOptions): Promise<void> {
   const { from, topics, groups, fromConfig } = options
@@ -46,10 +54,13 @@ export async function create(context: CommandContext, name: string, options: Cre
     fromConfig === undefined ? {} : await fileSettings(context, fromConfig),
   )
   const { signal } = context
-  const patterns = topics.split(',').map((pattern) => pattern.trim())
-  const found = (await listTopics(source, { signal })).filter(({ name: topic, isInternal }) => {
-    return !isInternal && patterns.some((pattern) => matchesWildcards(pattern, topic))
-  })
+  const patterns = { topics: itemsOf(topics), groups: itemsOf(groups) }
+  const { topics: found, denied, uncertain } = await surveySource(source, patterns, { signal })
+  const missing = unaccepted([...denied, ...(await deniedRequests(source, found, { ...options, signal }))], options)
+  if (missing.length > 0) {
+    const advice = 'To create the link without a permission, name what it leaves out: --accept NAME'
+    throw new DeniedError(`The link was not created:\n${differencesText(missing)}${advice}`)
+  }
   await using client = await context.openClient(options.bootstrap)
   const taken = new Set((await listTopics(client, { signal })).map((topic) => topic.name))
   const resource = { type: 'link', name } as const
@@ -64,6 +75,37 @@ export async function create(context: CommandContext, name: string, options: Cre
     context,
     `Created link ${name}, which copies ${countOf(count, 'topic')}: see "ottla link describe ${name}".\n`,
   )
+  for (const pattern of patterns.topics) {
+    if (found.some((topic) => matchesWildcards(pattern, topic.name))) continue
+    await print(context, `No topic of the source matches ${pattern}. The only wildcard is *, for any text.\n`)
+  }
+  await print(context, differencesText(uncertain))
+}
+
+function itemsOf(list: string): string[] {
+  return list.split(',').flatMap((item) => item.trim() || [])
+}
+
+/** Sends the requests that the link will send for settings, ACLs and quotas. */
+async function deniedRequests(
+  source: Client,
+  topics: readonly { readonly name: string }[],
+  { acls, quotas, signal }: CreateOptions & { readonly signal: AbortSignal },
+): Promise<LinkDifference[]> {
+  const resources = topics.map(({ name }) => ({ type: 'topic', name }) as const)
+  const denied = (await describeConfigs(source, resources, { names: ['retention.ms'], signal }))
+    .filter(({ error }) => hasError(error, 'AUTHORIZATION_FAILED'))
+    .map(({ resource }) => missingPermission(`topic:${resource.name}`, 'DescribeConfigs on this topic'))
+  const attempt = async (asking: Promise<unknown>, difference: LinkDifference): Promise<void> => {
+    await asking.catch((error: unknown) => {
+      if (hasError(error, 'AUTHORIZATION_FAILED')) denied.push(difference)
+      else if (!hasError(error, 'SECURITY_DISABLED')) throw error
+    })
+  }
+  if (acls) await attempt(listAcls(source, {}, { signal }), missingPermission('acls', 'Describe on the cluster'))
+  if (quotas)
+    await attempt(listQuotas(source, {}, { signal }), missingPermission('quotas', 'DescribeConfigs on the cluster'))
+  return denied
 }
 
 interface AlterOptions
@@ -100,7 +142,9 @@ export async function alterLink(context: CommandContext, name: string, options: 
 async function loginOf(context: CommandContext, path: string): Promise<Values> {
   const { tls } = await fileSettings(context, path)
   const given = await clientProperties(context, path)
-  const plain = LOGIN.map((key) => [key, given.get(key)]).filter(([, value]) => value !== undefined)
+  // Kafka's clients take the protocol in any case.
+  const settingOf = (key: string) => (IS_NAME.test(key) ? given.get(key)?.toUpperCase() : given.get(key))
+  const plain = LOGIN.map((key) => [key, settingOf(key)]).filter(([, value]) => value !== undefined)
   return {
     ...Object.fromEntries(plain),
     ...(tls?.trusted && { 'ssl.truststore.certificates': tls.trusted }),
@@ -111,7 +155,7 @@ async function loginOf(context: CommandContext, path: string): Promise<Values> {
   }
 }
 
-async function alter(
+export async function alter(
   context: CommandContext,
   client: Client,
   resource: { type: 'link' | 'topic'; name: string },
@@ -147,109 +191,20 @@ export async function list(context: CommandContext, options: JsonOptions): Promi
   await print(context, table(['LINK', 'FROM', 'TOPICS', 'GROUPS'], rows))
 }
 
-export async function describe(
-  context: CommandContext,
-  name: string,
-  options: JsonOptions & { readonly partitions?: boolean },
-): Promise<void> {
-  await using client = await context.openClient(options.bootstrap)
-  await mustExist(client, name, context)
-  const mirrors = await describeMirrors(client, { link: name, signal: context.signal })
-  if (options.json === true) return await print(context, json(mirrors))
-  if (options.partitions === true) {
-    const rows = mirrors.map((mirror) => [`${mirror.topic}-${mirror.partition}`, ...stateOf([mirror])])
-    return await print(context, table(['PARTITION', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows))
-  }
-  const topics = Map.groupBy(mirrors, ({ topic }) => topic)
-  const rows = Array.from(topics, ([topic, all]) => [topic, all.length, ...stateOf(all)])
-  await print(context, table(['TOPIC', 'PARTITIONS', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows))
-}
-
-async function mustExist(client: Client, name: string, context: CommandContext): Promise<void> {
+export async function mustExist(client: Client, name: string, context: CommandContext): Promise<void> {
   if ((await settingsOf(client, name, context)).length > 0) return
   throw new UsageError(`There is no link "${name}": "ottla link list" shows all`)
-}
-
-/** The worst state, how many records are missing, for how long, and the first problem. */
-function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
-  const areKnown = mirrors.every(({ sourceOffset }) => sourceOffset >= 0)
-  const records = mirrors.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
-  const seconds = Math.round(Math.max(...mirrors.map(({ behindMs }) => behindMs)) / 1000)
-  const problem = mirrors.find(({ error }) => error !== null)?.error ?? null
-  return [worstState(mirrors), areKnown ? records : null, areKnown ? `${seconds} s` : null, problem]
-}
-
-export async function promote(
-  context: CommandContext,
-  name: string,
-  options: BrokerOptions & { readonly topic?: readonly string[]; readonly now?: boolean },
-): Promise<void> {
-  await using client = await context.openClient(options.bootstrap)
-  const { signal } = context
-  await mustExist(client, name, context)
-  const mirrors = await describeMirrors(client, { link: name, signal })
-  const all = await mirrorTopics(client, name, context)
-  const asked = options.topic ?? all
-  const unknown = asked.filter((topic) => !all.includes(topic))
-  if (unknown.length > 0) throw new UsageError(`The link "${name}" has no mirror of ${unknown.join(', ')}`)
-  if (asked.length === 0) throw new UsageError(`The link "${name}" has no mirrors`)
-  const failed = mirrors.find(({ topic, state }) => state === 'failed' && asked.includes(topic))
-  if (failed !== undefined && options.now !== true) {
-    const reason = `Cannot copy ${failed.topic}-${failed.partition} to its end: ${failed.error}`
-    throw new UsageError(`${reason}. With --now the topics take records with what was copied`)
-  }
-  for (const topic of asked) {
-    await alter(
-      context,
-      client,
-      { type: 'topic', name: topic },
-      { 'mirror.promote': options.now === true ? 'now' : 'caught-up' },
-    )
-  }
-  if (options.now === true) {
-    for (const { topic, partition, sourceOffset, endOffset } of mirrors) {
-      const missing = sourceOffset - endOffset
-      if (missing > 0)
-        await print(
-          context,
-          `${topic}-${partition} lacks ${missing} records that the source had when it was last heard\n`,
-        )
-    }
-  }
-  const left = new Set(asked)
-  while (left.size > 0) {
-    for (const topic of left) {
-      if (await isMirror(client, topic, context)) continue
-      left.delete(topic)
-      await print(context, `Promoted ${topic}: it takes records now.\n`)
-    }
-    if (left.size > 0) await client.ports.timers.sleep(LOOK_MS, { signal })
-  }
-}
-
-/** By their settings: `describeMirrors` does not know a topic whose partitions have no leader at the moment. */
-async function mirrorTopics(client: Client, link: string, { signal }: CommandContext): Promise<string[]> {
-  const topics = (await listTopics(client, { signal })).map(({ name }) => ({ type: 'topic', name }) as const)
-  const described = await describeConfigs(client, topics, { names: ['mirror.link'], signal })
-  return described
-    .filter(({ entries }) => entries.some(({ value }) => value === link))
-    .map(({ resource }) => resource.name)
-}
-
-async function isMirror(client: Client, topic: string, { signal }: CommandContext): Promise<boolean> {
-  const [described] = await describeConfigs(client, [{ type: 'topic', name: topic }], {
-    names: ['mirror.link'],
-    signal,
-  })
-  if (described!.error !== null) throw described!.error
-  return described!.entries.length > 0
 }
 
 export async function remove(context: CommandContext, name: string, options: BrokerOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
   if (entries.length === 0) throw new UsageError(`There is no link "${name}": "ottla link list" shows all`)
+  // The last chance to notice topics that were never copied.
+  const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
   await change(context, client, { resource: { type: 'link', name }, changes })
   await print(context, `Deleted link ${name}.\n`)
+  const left = unaccepted(differences, {})
+  if (left.length > 0) context.streams.writeError(`This cluster differs from the source:\n${differencesText(left)}`)
 }

@@ -81,10 +81,10 @@ export async function create(context: CommandContext, names: readonly string[], 
     )
   } else {
     for (const { name, partitions, replicationFactor } of done) {
-      await print(
-        context,
-        `Created topic ${name} with ${countOf(partitions, 'partition')}, replication factor ${replicationFactor}\n`,
-      )
+      // Kafka before 2.4 returns neither.
+      const size =
+        partitions < 0 ? '' : ` with ${countOf(partitions, 'partition')}, replication factor ${replicationFactor}`
+      await print(context, `Created topic ${name}${size}\n`)
     }
   }
   tellSingleCopies(context, client, done)

@@ -52,18 +52,25 @@ const UNKNOWN_HOST_MS_MAX = 3000
  */
 export async function ask<A extends AnyApi>(
   client: Client,
-  call: Pick<ControllerCall<A>, 'api' | 'request' | 'reads' | 'repeats' | 'versionMin'> & { nodeId?: number },
+  call: Pick<ControllerCall<A>, 'api' | 'request' | 'reads' | 'repeats' | 'versionMin'> & {
+    nodeId?: number
+    versionMax?: number
+  },
   options: AdminOptions,
 ): Promise<ResponseOf<A>> {
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
   const abort = abortOf(options)
-  const { api, request, reads, nodeId, versionMin, repeats } = call
+  const { api, request, reads, nodeId, versionMin, versionMax, repeats } = call
   const lane = reads ? 'main' : 'change'
   const attempt = async (): Promise<ResponseOf<A>> => {
     const { connections } = client
     const connecting = nodeId === undefined ? connections.any({ lane, ...abort }) : connections.to(nodeId, lane, abort)
     const connection = await connecting
-    const bounds = versionMin === undefined ? abort : { versionMin, ...abort }
+    const bounds = {
+      ...(versionMin !== undefined && { versionMin }),
+      ...(versionMax !== undefined && { versionMax }),
+      ...abort,
+    }
     try {
       return await connection.request(api, request, { timeoutMs: timeoutMs + ANSWER_MARGIN_MS, ...bounds })
     } catch (error) {

@@ -10,6 +10,7 @@ import {
   batchAttributes,
   batchLastOffset,
   batchLeaderEpoch,
+  batchMagic,
   batchProducerId,
   checkCrc,
   isControl,
@@ -44,8 +45,8 @@ export interface FetchedPart {
 export class CorruptBatchError extends Error {
   readonly blame?: Blame = 'environment'
 
-  constructor(where: string, reason: string) {
-    super(`Cannot read ${where}: ${reason}; the broker's log or the network is damaged`)
+  constructor(where: string, reason: string, advice = "the broker's log or the network is damaged") {
+    super(`Cannot read ${where}: ${reason}; ${advice}`)
     this.name = 'CorruptBatchError'
   }
 }
@@ -182,7 +183,7 @@ export class PartitionPosition {
       next = nextBatchAt(part.records, at)
     }
     const isDamaged = !this.isFinished && (next > 0 || next === BATCH_MALFORMED)
-    if (isDamaged && batches.length === 0 && !isDelivered) throw this.#corrupt(next > 0)
+    if (isDamaged && batches.length === 0 && !isDelivered) throw this.#corrupt(next > 0, batchMagic(part.records, at))
     yield batches
   }
 
@@ -199,9 +200,16 @@ export class PartitionPosition {
     this.offset = lastOffset + 1
   }
 
-  #corrupt(isBatch: boolean): CorruptBatchError {
-    const reason = isBatch ? 'its checksum is wrong' : 'it is no batch of format 2'
-    return new CorruptBatchError(`the batch at offset ${this.offset} of "${this.topic}-${this.partition}"`, reason)
+  #corrupt(isBatch: boolean, magic: number): CorruptBatchError {
+    const where = `the batch at offset ${this.offset} of "${this.topic}-${this.partition}"`
+    if (magic === 0 || magic === 1) {
+      return new CorruptBatchError(
+        where,
+        `it has message format ${magic}`,
+        'formats before Kafka 0.11 are not supported',
+      )
+    }
+    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is no batch of format 2')
   }
 }
 

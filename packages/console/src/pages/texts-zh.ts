@@ -78,6 +78,10 @@ export const chinese: Texts = {
       message: `Broker ${broker} 没有响应。`,
       advice: '请检查它的机器、网络和日志。其他 broker 稍后会接管它的分区。',
     }),
+    'task-failing': ({ broker, task, reason }) => ({
+      message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
+      advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
+    }),
     'no-leader': ({ topic, partitions }) => ({
       message: `主题“${topic}”有 ${partitions} 个分区没有 leader，无法读写。`,
       advice: '请启动保存其副本的 broker。',

@@ -1,4 +1,5 @@
 /** Finds what is wrong with a cluster, and says what to do about it. Pure. */
+import type { TaskFailure } from '@ottla/client/admin/task-failures.ts'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
 import type { BrokerSummary, Problem } from '../api.ts'
 
@@ -8,6 +9,7 @@ interface Found {
   readonly directories: readonly LogDirectory[]
   /** The cluster still counts these brokers as alive, but they do not answer. */
   readonly silent: readonly number[]
+  readonly failures?: readonly TaskFailure[]
 }
 
 const DISK_SHARE_LOW = 0.15
@@ -24,6 +26,7 @@ export function problemsOf(state: Found): Problem[] {
     ...failedLogs(state),
     ...disks(state),
     ...behind(state),
+    ...failingTasks(state),
   ]
   return found.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
@@ -128,6 +131,22 @@ function* behind({ topics }: Found): Generator<Problem> {
     page: found.length === 1 ? `/topics/${encodeURIComponent(first![0])}?tab=partitions` : '/topics',
     code: found.length === 1 ? 'replicas-behind' : 'topics-behind',
     values: { topic: first![0], partitions: count, topics: found.length },
+  }
+}
+
+/** One problem for each task, however many brokers and subjects it fails for. */
+function* failingTasks({ failures = [] }: Found): Generator<Problem> {
+  for (const [task, all] of Map.groupBy(failures, (failure) => failure.task)) {
+    const { nodeId, subject, message } = all[0]!
+    const reason = all.length === 1 ? message : `${message} (and ${all.length - 1} more)`
+    yield {
+      severity: 'warning',
+      message: `Background task ${task} is failing on broker ${nodeId}: ${reason}`,
+      advice: task === 'link' ? `Run: ottla link describe ${subject.split(' ')[0]}` : 'Check the log of the broker.',
+      page: '/brokers',
+      code: 'task-failing',
+      values: { broker: String(nodeId), task, reason },
+    }
   }
 }
 

@@ -1,4 +1,5 @@
 /** Reads the state of a cluster: its brokers with their disks, its topics, and what is wrong with them. */
+import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
 import { describeCluster, type LogDirectory, listTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import { isRetriable } from '@ottla/client/retry.ts'
 import type { BrokerSummary, Problem } from '../api.ts'
@@ -25,7 +26,10 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     allTopics({ client, memory }),
   ])
   const nodeIds = cluster.brokers.map(({ nodeId }) => nodeId)
-  const { directories, silent } = await logDirectories(client, nodeIds)
+  const [{ directories, silent }, failures] = await Promise.all([
+    logDirectories(client, nodeIds),
+    listTaskFailures(client, { nodeIds, timeoutMs: ANSWER_MS_MAX }),
+  ])
   if (silent.length > 0) memory.doubt()
   const partitions = topics.flatMap((topic) => topic.partitions)
   const brokers = cluster.brokers.map(({ nodeId, host, port, rack }) =>
@@ -37,7 +41,7 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
     brokers,
     topics,
     directories,
-    problems: problemsOf({ topics, brokers, directories, silent }),
+    problems: problemsOf({ topics, brokers, directories, silent, failures }),
   }
 }
 

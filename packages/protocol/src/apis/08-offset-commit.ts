@@ -1,6 +1,6 @@
 /** OffsetCommit (8). Stores the offsets of a consumer group. */
 import { api } from '../codec.ts'
-import { array, int16, int32, int64Saturating, string, uuid } from '../types.ts'
+import { array, bool, int16, int32, int64Saturating, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'
 
 export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible: 8, listeners: ['broker'] }, {
@@ -20,6 +20,8 @@ export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible
         committedMetadata:    string.nullable(),
       }),
     }),
+    /** Of Ottla, for links: commit also if the group has members, unless one subscribes to these topics. */
+    unlessSubscribed:          bool.tag(10_000, 8).default(false).ignorable(),
   },
   response: {
     throttleTimeMs: int32.since(3).default(0).ignorable(),

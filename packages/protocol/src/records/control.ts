@@ -11,7 +11,16 @@
  * Later versions may add fields at the end of both. They are ignored.
  */
 import { assert } from '@ottla/base/assert.ts'
-import { BATCH_OVERHEAD, batchAttributes, isControl } from './batch.ts'
+import {
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchesIn,
+  CONTROL_FLAG,
+  emptiedBatch,
+  isControl,
+  isTransactional,
+  nextBatchAt,
+} from './batch.ts'
 import { readRecords } from './record.ts'
 import { RecordFormatError } from './record-cursor.ts'
 
@@ -79,6 +88,26 @@ export function endedMirrorOf(batch: Buffer): string | null | undefined {
 /** Whether the control batch at the start of the buffer is the one that `buildMirrorEndBatch` makes. Throws as `readControlRecord`. */
 export function isMirrorEnd(batch: Buffer): boolean {
   return endedMirrorOf(batch) !== undefined
+}
+
+/**
+ * The batches with an empty one in the place of each end of a copy; the same buffer if there is none. Some clients, such as kafka-go,
+ * deliver control records to the application. Outside of transactions, a topic has no other control batches.
+ */
+export function withoutMirrorEnds(batches: Buffer): Buffer {
+  for (let at = 0, next = nextBatchAt(batches, 0); next > 0; at = next, next = nextBatchAt(batches, at)) {
+    if (!isPrivate(batches, at)) continue
+    const rest = Array.from(batchesIn(batches.subarray(at)), (batch) =>
+      isPrivate(batch, 0) ? emptiedBatch(batch, CONTROL_FLAG) : batch,
+    )
+    return Buffer.concat([batches.subarray(0, at), ...rest])
+  }
+  return batches
+}
+
+function isPrivate(buffer: Buffer, at: number): boolean {
+  const attributes = batchAttributes(buffer, at)
+  return isControl(attributes) && !isTransactional(attributes)
 }
 
 /** The value of an end-transaction marker, version 0. */

@@ -52,7 +52,11 @@ interface OffsetOwner {
 }
 
 /** Every topic of the request has its name, also when the client has sent ids. */
-export type CommitCall = Call<RequestOf<typeof OffsetCommit>, CommitReply>
+export type CommitCall = Call<OffsetCommitRequest, CommitReply>
+
+type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'unlessSubscribed'> & {
+  readonly unlessSubscribed?: boolean
+}
 
 /** Every topic of the request has its name and its id, whichever the client has sent. */
 export type TransactionalCommitCall = Call<
@@ -66,7 +70,10 @@ const TRANSACTIONAL_GROUP_ID_NOT_FOUND_FROM = 6
 
 export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: CommitCall, nowMs: number): Step {
   const { groupId, memberId, topics, retentionTimeMs } = request
-  const check = checkCommit(owner.groups.get(groupId), commitRequest(request, caller), nowMs)
+  const group = owner.groups.get(groupId)
+  const check = request.unlessSubscribed
+    ? checkUnsubscribed(group, topics)
+    : checkCommit(group, commitRequest(request, caller), nowMs)
   const { error, timers } = check
   const by = memberId === '' ? [caller.clientId, caller.clientHost] : [memberId]
   const refusal = error ?? lateness(owner, { groupId, topics, by, caller })
@@ -117,7 +124,7 @@ export function commitInTransaction(
 }
 
 /** A reply with the same error for all partitions. */
-function refusedCommit({ topics }: RequestOf<typeof OffsetCommit>, error: ErrorName): CommitReply {
+function refusedCommit({ topics }: OffsetCommitRequest, error: ErrorName): CommitReply {
   return {
     topics: topics.map(({ name, topicId, partitions }) => ({
       name,
@@ -127,7 +134,7 @@ function refusedCommit({ topics }: RequestOf<typeof OffsetCommit>, error: ErrorN
   }
 }
 
-function commitRequest(request: RequestOf<typeof OffsetCommit>, { apiVersion }: Caller): CommitRequest {
+function commitRequest(request: OffsetCommitRequest, { apiVersion }: Caller): CommitRequest {
   const { memberId, groupInstanceId, generationIdOrMemberEpoch: generationOrEpoch } = request
   return { memberId, groupInstanceId, generationOrEpoch, apiVersion, isTransactional: false }
 }
@@ -139,6 +146,13 @@ function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: nu
   const knownFrom = request.isTransactional ? TRANSACTIONAL_GROUP_ID_NOT_FOUND_FROM : GROUP_ID_NOT_FOUND_FROM
   const error = request.apiVersion >= knownFrom ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'
   return { error, timers: [] }
+}
+
+/** A link may commit offsets under the rule of OffsetDelete: while no member subscribes to their topics. */
+function checkUnsubscribed(group: Group | undefined, topics: CommitTopics): CommitCheck {
+  if (group === undefined) return { error: null, timers: [] }
+  const isConsumed = topics.some(({ name }) => isSubscribed(group, name))
+  return { error: deletionError(group) ?? (isConsumed ? 'GROUP_SUBSCRIBED_TO_TOPIC' : null), timers: [] }
 }
 
 /** A missing group has no offsets. That is not an error. */

@@ -23,6 +23,7 @@ import { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Codec } from '@ottla/protocol/records/compression.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { emptyImage, type MetadataImage, type Uuid } from '../../metadata/image/metadata-image.ts'
 import { imageChange } from '../../metadata/image/topic-changes.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
@@ -283,7 +284,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (newest !== undefined && newest !== partition) return this.#load(tenure, newest)
     this.#loggerOf(tenure).error(
       'Cannot load a coordinator partition, so its groups or transactions stand still: look at the disk, or let another replica lead it',
-      { error },
+      { ...taskFields('coordinator-load'), error },
     )
     // Some disk errors pass, for example too many open files. Until the next election no other broker could serve the
     // groups.

@@ -2,10 +2,12 @@
  * The internal topic of a coordinator, and which of its partitions has a key: a group id or a transactional id. The topic
  * is created when it is first needed; all callers that need it in the meantime share one attempt.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { BrokerConfig } from '../../config.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
 import { automaticTopic } from '../../metadata/controller/internal-topics.ts'
 import type { MetadataImage, PartitionImage, TopicImage, Uuid } from '../../metadata/image/metadata-image.ts'
@@ -81,6 +83,9 @@ export class InternalTopic {
       validateOnly: false,
     })
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
-    logger.warn(`Cannot create ${name}, so clients that need it wait: ${outcome.message}`, { error: outcome })
+    logger.warn(`Cannot create ${name}, so clients that need it wait: ${outcome.message}`, {
+      ...taskFields('internal-topics', name),
+      error: outcome,
+    })
   }
 }

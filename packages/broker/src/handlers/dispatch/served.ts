@@ -60,6 +60,8 @@ import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-gr
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -222,6 +224,10 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LateApi)[] {
       (await import('../10001-describe-share-records.ts')).describeShareRecords(await delivering()),
     ),
     late(DescribeRemoteLogs, async () => (await import('../10002-describe-remote-logs.ts')).describeRemoteLogs(parts)),
+    late(DescribeTaskFailures, async () =>
+      (await import('../10010-describe-task-failures.ts')).describeTaskFailures(parts),
+    ),
+    late(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
   ]
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)
   return served

@@ -55,6 +55,8 @@ export class FetchOperation implements PartitionFetch {
   /** How much one round of reading may take: the client's limit, or less where the budget is nearly used up. */
   #limitBytes = 0
   #readBytes = 0
+  /** Of these, the ends of mirrors. They end no wait: KafkaJS does not advance over an empty batch, and would fetch without a pause. */
+  #mirrorEndBytes = 0
   /** The part of them that was in memory before. Only this part is counted here. */
   #lentBytes = 0
   #countedBytes = 0
@@ -183,7 +185,8 @@ export class FetchOperation implements PartitionFetch {
 
   /** Whether the reply can be sent now. */
   #isSatisfied(): boolean {
-    if (this.#released || this.#readBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
+    const recordBytes = this.#readBytes - this.#mirrorEndBytes
+    if (this.#released || recordBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
     // A change would not bring the records that are missing.
     if (this.#hasSkipped || this.#isLate) return true
     // As in Kafka, the error of a partition that is not here waits for the other partitions. Otherwise its client would fetch
@@ -337,6 +340,7 @@ export class FetchOperation implements PartitionFetch {
 
   #add({ lease }: PartitionResult): void {
     this.#readBytes += lease.bytes
+    if (lease.isMirrorEnd === true) this.#mirrorEndBytes += lease.bytes
     if (lease === SKIPPED_LEASE) this.#hasSkipped = true
     if (lease === LATE_LEASE) this.#isLate = true
     if (!lease.isCounted) this.#lentBytes += lease.bytes
@@ -362,6 +366,7 @@ export class FetchOperation implements PartitionFetch {
     this.#count(0)
     this.#results = []
     this.#readBytes = 0
+    this.#mirrorEndBytes = 0
     this.#lentBytes = 0
     this.#hasSkipped = false
     this.#isLate = false

@@ -6,7 +6,7 @@
  */
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records/batch.ts'
-import { EMPTY_LEASE, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
+import { EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
 import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition, Reader } from '../../partition/partition.ts'
@@ -207,8 +207,9 @@ function passEmptied(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
-  { read, lease }: { read: ReadRequest; lease: ReadLease },
+  { read, lease: stored }: { read: ReadRequest; lease: ReadLease },
 ): Reading {
+  const lease = fetch.isFollower ? stored : forClients(stored)
   const offset = fetch.isFollower ? null : endOfEmptied(lease)
   const isMore =
     offset !== null && offset < partition.readableEnd(readerOf(fetch)) && offset >= partition.logStartOffset

@@ -10,6 +10,8 @@ import type { ShareOffsets } from '../../coordinator/group/share/share-offsets.t
 import type { ShareCoordinator } from '../../coordinator/share/share-coordinator.ts'
 import type { LeaderTransactions } from '../../coordinator/transaction/leader-transactions.ts'
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
+import type { TaskHealth } from '../../health/task-health.ts'
+import type { Verification, VerifyRequest } from '../../link/comparison.ts'
 import type { DescribedMirror } from '../../link/links.ts'
 import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
 import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
@@ -60,6 +62,9 @@ export interface BrokerParts {
   readonly clientTelemetry: ClientTelemetry
   /** The mirrors of other clusters that this broker leads. */
   mirrors(): Iterable<DescribedMirror>
+  /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
+  verifyLink(request: VerifyRequest): Promise<Verification>
+  readonly health: Pick<TaskHealth, 'failures'>
   readonly quotas: ClientQuotas
   /** The byte budget for records that were read and not sent yet. */
   readonly replyBytes: ByteBudget

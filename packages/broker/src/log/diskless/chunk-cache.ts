@@ -6,8 +6,10 @@
  * Only memory knows what is in the files, so each start begins with none, and they are never synced. A disk that fails costs nothing but
  * requests to the object store.
  */
+
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
+import { taskFields } from '../../health/task-health.ts'
 
 export const CACHE_PREFIX = '.ottla_diskless_cache'
 
@@ -134,7 +136,7 @@ export class ChunkCache implements Disposable {
     const { logger, directory } = this.#options
     logger.warn(
       'Cannot keep records of diskless topics on this broker: it reads them from the object store until it is started again. Look at the disk',
-      { directory, error },
+      { ...taskFields('diskless-cache'), directory, error },
     )
   }
 

@@ -7,11 +7,13 @@
  * block the syncs that producers wait for. When the broker stops, it removes the waiting files without further delay, but for a
  * few seconds at most: a service manager kills a process that takes long to stop, and the next start would check all logs.
  */
+
 import { dirname } from 'node:path'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { taskFields } from '../../health/task-health.ts'
 
 /** Removals at one time. */
 const REMOVING_MAX = 4
@@ -113,10 +115,7 @@ export class DelayedRemovals implements AsyncDisposable {
       this.#failedIn.add(dirname(path))
       this.#options.logger.warn(
         'Cannot remove a deleted file or directory: it takes space until the next start, which tries again',
-        {
-          path,
-          error,
-        },
+        { ...taskFields('file-deletion'), path, error },
       )
     }
   }

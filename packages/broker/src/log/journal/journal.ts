@@ -10,9 +10,11 @@
  *
  * After a failed write or fsync, the logs of the group fsync their own files, and the next group begins a new file.
  */
+
 import { Counter } from '@ottla/base/counters.ts'
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 import { newIncarnation } from '../files/incarnation-file.ts'
 import { GroupWriter } from './group-writer.ts'
@@ -348,7 +350,7 @@ export class Journal {
     if (!this.#mayLog('failure')) return
     logger.warn(
       'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which takes longer. The broker retries; check the disk',
-      { directory, error },
+      { ...taskFields('journal'), directory, error },
     )
   }
 

@@ -15,12 +15,14 @@
  *   revision, the watch reads everything again: etcd drops the removals of that revision.
  * - The store refuses an etcd whose revision went back (`etcd/revisions.ts`), and logs etcd's alarms (`etcd/refusals.ts`).
  */
+
 import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { BackgroundThreads } from '@ottla/base/threads/background-thread.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { CANNOT_COMPACT, checkAccess, isForbidden } from './etcd/etcd-access.ts'
 import { type ChannelOptions, EtcdChannel } from './etcd/etcd-channel.ts'
 import { EtcdError } from './etcd/etcd-errors.ts'
@@ -195,10 +197,14 @@ export class EtcdStore implements MetadataStore {
     } catch (error) {
       // Another controller or etcd itself has compacted already.
       if (isCompacted(error) || this.#disposed.signal.aborted) return
-      if (isForbidden(error)) return this.#options.logger.error(CANNOT_COMPACT, { endpoints: this.#channel.endpoints })
+      if (isForbidden(error))
+        return this.#options.logger.error(CANNOT_COMPACT, {
+          ...taskFields('metadata-compaction'),
+          endpoints: this.#channel.endpoints,
+        })
       this.#options.logger.warn(
         'Cannot compact the history of etcd: a later change tries again. If this lasts, etcd runs out of space',
-        { error },
+        { ...taskFields('metadata-compaction'), error },
       )
     }
   }

@@ -2,6 +2,7 @@
  * The objects with the records of diskless partitions, as one broker sees them: writes its own, keeps the newest of them on its disk, reads
  * parts of any, and deletes those that nobody needs.
  */
+
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
@@ -9,6 +10,7 @@ import type { Random } from '@ottla/base/random.ts'
 import { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../../config.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { ChunkCache } from '../../log/diskless/chunk-cache.ts'
 import { DeletedObjects } from '../../log/diskless/deleted-objects.ts'
 import { ObjectWriter } from '../../log/diskless/object-writer.ts'
@@ -162,7 +164,7 @@ export class SharedObjects implements AsyncDisposable {
       if (await this.#sweep.run()) waitMs = intervalMs
     } catch (error) {
       const problem = 'Cannot delete objects of diskless topics that are not needed any more: trying again'
-      if (!store.isEnding) logger.warn(problem, { error })
+      if (!store.isEnding) logger.warn(problem, { ...taskFields('object-deletion'), error })
     } finally {
       this.#isSweeping = false
       this.#sweepDueMs = clock.monotonicMs() + waitMs

@@ -9,6 +9,7 @@
  * Producers wait for what a fetch offset tells. So a partition that becomes ready while a fetch waits at the leader is added to
  * this fetch at once, by a second request.
  */
+
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { type Network, NetworkError } from '@ottla/base/network/network.ts'
@@ -21,6 +22,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
 import type { FollowedPartition } from './followed-partition.ts'
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
@@ -398,7 +400,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
       'A replica cannot store what its leader has sent: trying again. If this lasts, look at the disk',
-      fields,
+      { ...taskFields('replication'), ...fields },
     )
   }
 

@@ -4,9 +4,11 @@
  *
  * A broker without `remote.log.storage.system.enable` does not load this file.
  */
+
 import { Gauge } from '@ottla/base/counters.ts'
 import { hasFailed, type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { objectPrefix } from '../../log/diskless/reference.ts'
 import type { ReadRequest } from '../../log/log.ts'
 import { RemoteLogError } from '../../log/log-errors.ts'
@@ -259,6 +261,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     if (error instanceof ObjectStoreError) return remote.errors.log(error)
     const { topicName: topic, index } = partition
     this.#options.logger.error('Cannot copy a partition to the object store: trying again', {
+      ...taskFields('object-store'),
       topic,
       partition: index,
       error,
@@ -282,7 +285,11 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       }
       this.#sweptMs = clock.monotonicMs()
     } catch (error) {
-      if (!this.#isOver) logger.warn('Cannot look for objects of deleted topics: trying again', { error })
+      if (!this.#isOver)
+        logger.warn('Cannot look for objects of deleted topics: trying again', {
+          ...taskFields('object-deletion'),
+          error,
+        })
       this.#sweptMs =
         clock.monotonicMs() - SWEEP_INTERVAL_MS + (hasFailed(error, 'denied') ? SWEEP_INTERVAL_MS : 30_000)
     } finally {

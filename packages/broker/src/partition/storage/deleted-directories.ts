@@ -7,8 +7,10 @@
  * delay, while the broker runs and no partition uses the name again. The next start finds that it belongs to no topic and
  * renames it to `-stray`.
  */
+
 import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { DelayedRemovals } from '../../log/files/delayed-removals.ts'
 import type { Log } from '../../log/log.ts'
 import type { LogDirectory } from './log-directories.ts'
@@ -104,10 +106,7 @@ export class DeletedDirectories {
     if (error !== undefined)
       this.#options.logger.error(
         'Cannot remove directories of deleted partitions: trying again. They take space until then',
-        {
-          names,
-          error,
-        },
+        { ...taskFields('file-deletion'), names, error },
       )
     return new Set(left.keys())
   }

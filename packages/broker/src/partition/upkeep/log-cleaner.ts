@@ -16,6 +16,7 @@ import { nextTurn } from '@ottla/base/time/repeat.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { DECOMPRESSED_BYTES_MAX } from '@ottla/protocol/records/record.ts'
 import { BROKER_KEYS, type BrokerConfig } from '../../config.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { type CompactionOutcome, compactLog } from '../../log/compaction/compact-log.ts'
 import type { CompactionLimits } from '../../log/compaction/compaction-job.ts'
 import type { LogDirectoryCheckpoints } from '../../log/files/checkpoint-file.ts'
@@ -103,7 +104,10 @@ export class LogCleaner implements AsyncDisposable {
 
   /** This broker no longer holds the partition. */
   forget(partition: Partition): void {
-    this.#uncleanable.delete(partition)
+    if (this.#uncleanable.delete(partition)) {
+      const subject = `${partition.topicName}-${partition.index}`
+      this.#options.logger.debug('An uncleanable log is gone', taskFields('uncleanable-log', subject))
+    }
     this.#keeping.delete(partition)
     if (this.#cleaning?.partition === partition) this.#cleaning.stop.abort()
   }
@@ -262,13 +266,16 @@ export class LogCleaner implements AsyncDisposable {
     const fields = { topic, partition: index, error }
     const code = error instanceof JobError || error instanceof DiskError ? error.code : null
     if (code !== null && PASSING_CODES.has(code)) {
-      this.#options.logger.warn('Cannot compact a log now; trying again later', fields)
+      this.#options.logger.warn('Cannot compact a log now; trying again later', {
+        ...taskFields('log-cleaner'),
+        ...fields,
+      })
       return
     }
     this.#uncleanable.add(partition)
     this.#options.logger.error(
       'Cannot compact a log, so it grows until the next start: check it with ottla log verify',
-      fields,
+      { ...taskFields('uncleanable-log', `${topic}-${index}`), ...fields },
     )
   }
 

@@ -15,6 +15,7 @@
  * A check of a tiered log may wait for the object store. These checks have a queue and a timer of their own, so that an outage
  * of the store delays neither the retention of other logs nor DeleteRecords.
  */
+
 import { Counter } from '@ottla/base/counters.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { DiskError } from '@ottla/base/disk/disk.ts'
@@ -24,6 +25,7 @@ import type { Clock } from '@ottla/base/time/clock.ts'
 import { nextTurn } from '@ottla/base/time/repeat.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { CorruptLogError, LogOfflineError, RemoteLogError } from '../../log/log-errors.ts'
 import {
   type Deletion,
@@ -402,7 +404,7 @@ export class LogRetention implements AsyncDisposable {
       const fields = { topic: partition.topicName, partition: partition.index, error }
       this.#options.logger.warn(
         'Cannot delete old segments of a log: the next check tries again. They take space until then',
-        fields,
+        { ...taskFields('log-retention'), ...fields },
       )
     }
   }
@@ -410,7 +412,7 @@ export class LogRetention implements AsyncDisposable {
   #failed(error: unknown): void {
     this.#options.logger.error(
       'A retention check failed: old records stay until the next one. Please report this error',
-      { error },
+      { ...taskFields('log-retention'), error },
     )
   }
 }

@@ -59,13 +59,13 @@ type Attempt = { readonly timeoutMs?: number; readonly signal?: AbortSignal }
 
 /**
  * Makes one attempt, and returns one outcome for each partition. Without an identity it is the commit of an admin, for
- * a group without members.
+ * a group without members. With `unlessSubscribed`, Ottla also accepts it while no member subscribes to the topics.
  */
 export async function commitOnce(
   coordinator: Coordinator,
-  call: { offsets: readonly NewOffset[]; identity: MemberIdentity | null } & Attempt,
+  call: { offsets: readonly NewOffset[]; identity: MemberIdentity | null; unlessSubscribed?: boolean } & Attempt,
 ): Promise<OffsetOutcome[]> {
-  const { offsets, identity, ...attempt } = call
+  const { offsets, identity, unlessSubscribed = false, ...attempt } = call
   const names = new Map(offsets.map(({ topic, topicId = ZERO_UUID }) => [topicId, topic]))
   const answer = await coordinator.once({
     api: OffsetCommit,
@@ -75,6 +75,7 @@ export async function commitOnce(
       memberId: identity?.memberId ?? '',
       groupInstanceId: identity?.groupInstanceId ?? null,
       topics: topicsOf(offsets, { byId: version > BY_NAME_VERSION_MAX }),
+      unlessSubscribed,
     }),
     codes: ({ topics: rows }) => rows.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
     ...(haveIds(offsets) ? {} : { versionMax: BY_NAME_VERSION_MAX }),

@@ -5,10 +5,12 @@
  *
  * The changes of one group follow each other. Methods reject with a ProtocolError if the group refuses the whole change.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { taskFields } from '../../../health/task-health.ts'
 import type { Uuid } from '../../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../../probes/probes.ts'
 import type { LeaderOffset, LeaderOffsets } from '../../runtime/leader-offsets.ts'
@@ -65,10 +67,7 @@ export class ShareOffsets implements Disposable {
       (error: unknown) => {
         this.#options.logger.error(
           'Cannot begin to share partitions, so members of a group wait. Please report this error',
-          {
-            groupId: initialization.groupId,
-            error,
-          },
+          { ...taskFields('share-groups'), groupId: initialization.groupId, error },
         )
       },
     )

@@ -2,6 +2,7 @@
  * Where the keys of an identity provider come from: a file, which is read again after a change, or an address, which is asked again
  * from time to time, and when a token names a key that is not known.
  */
+
 import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -9,6 +10,7 @@ import { NetworkError } from '@ottla/base/network/network.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { taskFields } from '../../../health/task-health.ts'
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {
@@ -28,12 +30,15 @@ function named(keys: readonly VerifyingKey[], id: string | null): readonly Verif
 export class KeyFile implements ProviderKeys {
   readonly #path: string
   readonly #files: Pick<Disk, 'readFile' | 'stat'>
-  readonly #logger: Pick<Logger, 'warn'>
+  readonly #logger: Pick<Logger, 'warn' | 'info'>
   #changedAt: bigint | undefined
   #keys: readonly VerifyingKey[]
 
   /** Throws DiskError or KeySetError. */
-  constructor(path: string, options: { files: Pick<Disk, 'readFile' | 'stat'>; logger: Pick<Logger, 'warn'> }) {
+  constructor(
+    path: string,
+    options: { files: Pick<Disk, 'readFile' | 'stat'>; logger: Pick<Logger, 'warn' | 'info'> },
+  ) {
     this.#path = path
     this.#files = options.files
     this.#logger = options.logger
@@ -47,9 +52,13 @@ export class KeyFile implements ProviderKeys {
       this.#changedAt = changedAt
       try {
         this.#keys = this.#read()
+        this.#logger.info(`Reloaded the keys in ${this.#path}`, taskFields('oauth-keys', this.#path))
       } catch (error) {
         if (!(error instanceof DiskError || error instanceof KeySetError)) throw error
-        this.#logger.warn(`Cannot use the changed file ${this.#path}, so the keys before count: ${error.message}`)
+        this.#logger.warn(
+          `Cannot use the changed file ${this.#path}, so the keys before count: ${error.message}`,
+          taskFields('oauth-keys', this.#path),
+        )
       }
     }
     return named(this.#keys, id)
@@ -140,8 +149,10 @@ export class KeyEndpoint implements ProviderKeys {
     this.#isRefreshing = false
     if (this.#disposing.signal.aborted) return
     const { address, logger, timers, refreshMs } = this.#options
-    if (error !== null && !this.#isFailing) logger.warn(`Cannot load the keys of ${address}: ${error.message}`)
-    if (error === null && this.#isFailing) logger.info(`Has the keys of ${address} again`)
+    if (error !== null && !this.#isFailing)
+      logger.warn(`Cannot load the keys of ${address}: ${error.message}`, taskFields('oauth-keys', address))
+    if (error === null && this.#isFailing)
+      logger.info(`Has the keys of ${address} again`, taskFields('oauth-keys', address))
     this.#isFailing = error !== null
     const nextMs = error === null ? refreshMs : Math.min(refreshMs, FAILED_REFRESH_MS)
     this.#timer = timers.after(nextMs, () => void this.#refresh())

@@ -1,0 +1,17 @@
+/** DescribeTaskFailures (10010), of Ottla: the background tasks of this broker that are failing. */
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import { errorCode } from '@ottla/protocol/errors.ts'
+import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
+import type { BrokerParts } from './request/broker-parts.ts'
+import { type ServedApi, serve } from './request/served-api.ts'
+
+export function describeTaskFailures(parts: Pick<BrokerParts, 'health'>): ServedApi<typeof DescribeTaskFailures> {
+  return serve(
+    DescribeTaskFailures,
+    (context) =>
+      context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)
+        ? { errorCode: 0, failures: parts.health.failures() }
+        : { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), failures: [] },
+    (_, { code }) => ({ errorCode: code, failures: [] }),
+  )
+}

@@ -1,0 +1,32 @@
+/** VerifyLink (10011), of Ottla: compares this cluster with the source of a link. `link/comparison.ts` does the work. */
+import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
+import type { BrokerParts } from './request/broker-parts.ts'
+import type { Handler } from './request/context.ts'
+import { type ServedApi, serve } from './request/served-api.ts'
+
+type Request = RequestOf<typeof VerifyLink>
+type Response = ResponseInputOf<typeof VerifyLink>
+
+export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<typeof VerifyLink> {
+  const handle: Handler<Request, Response> = async (context, request) => {
+    // The response names topics, groups, ACLs and quotas of both clusters.
+    const operations = ['describe', 'describeConfigs'] as const
+    if (!operations.every((operation) => context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME))) {
+      return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+    }
+    try {
+      return { errorCode: 0, ...(await parts.verifyLink(request)) }
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error
+      return failed(error)
+    }
+  }
+  return serve(VerifyLink, handle, (_, error) => failed(error))
+}
+
+function failed({ code, message }: { readonly code: number; readonly message?: string | null }): Response {
+  return { errorCode: code, errorMessage: message ?? null, topics: [], groupCount: 0, differences: [], unverified: [] }
+}

@@ -1,0 +1,180 @@
+/** Compares the logs of both clusters: their start and end offsets, their last batches, and on request all batches. */
+import { listOffsets } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { batchBaseOffset, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
+import { type ComparedClusters, compareEach, type Finding, WAIT } from './compared-clusters.ts'
+import { type BatchPosition, type Bounds, contradict, fetchBatches } from './stored-batches.ts'
+
+/** A topic that both clusters have. */
+export interface SharedTopic {
+  readonly name: string
+  /** How many partitions both have. */
+  readonly partitions: number
+  /** False: it was promoted, or created here. */
+  readonly isMirror: boolean
+  readonly isCompacted: boolean
+  /** Why the copy of a partition has failed, by partition. */
+  readonly failures: ReadonlyMap<number, string>
+}
+
+export interface OffsetRange {
+  readonly start: number
+  readonly end: number
+}
+
+export interface ComparedLog {
+  readonly topic: string
+  readonly partition: number
+  readonly isCompacted: boolean
+  readonly theirs: OffsetRange
+  readonly ours: OffsetRange
+}
+
+export const COPY_AGAIN = 'Delete the topic here, and the link copies it again'
+
+/** Of each fetch in the comparison of all batches. */
+const FETCH_BYTES_MAX = 1024 * 1024
+/** After this time a response reports how far the comparison of all batches is. */
+const ROUND_MS = 3000
+
+export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
+  const { source, own, bounds, differences } = clusters
+  // The source is read first: a copy that has reached this end is complete as of that moment.
+  const theirs = await rangesOf(source, topic, bounds)
+  const ours = await rangesOf(own, topic, bounds)
+  const logs = theirs.map((range, partition) => {
+    return { topic: topic.name, partition, isCompacted: topic.isCompacted, theirs: range, ours: ours[partition]! }
+  })
+  // A promotion ends each log with a batch, so a topic whose logs are empty was never promoted.
+  if (!topic.isMirror && ours.every(({ end }) => end === 0)) {
+    const reason = 'A topic of this name was created here, so the link does not copy it'
+    differences.add(`topic:${topic.name}`, { status: 'different', reason, remedy: COPY_AGAIN })
+    return []
+  }
+  for (const log of logs) {
+    const finding = topic.isMirror ? await ofMirror(clusters, log, topic) : await ofWritable(clusters, log)
+    if (finding !== null) differences.add(`records:${topic.name}`, finding)
+  }
+  return logs
+}
+
+async function rangesOf(client: Client, { name: topic, partitions }: SharedTopic, bounds: Bounds) {
+  const ask = async (at: 'beginning' | 'end') => {
+    const queries = Array.from({ length: partitions }, (_, partition) => ({ topic, partition, at }))
+    return await listOffsets(client, queries, bounds)
+  }
+  const [starts, ends] = [await ask('beginning'), await ask('end')]
+  return ends.map(({ offset: end }, partition): OffsetRange => ({ start: starts[partition]!.offset, end }))
+}
+
+async function ofMirror(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
+  const { theirs, ours } = log
+  const place = `${log.topic}-${log.partition}`
+  const failure = topic.failures.get(log.partition)
+  const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
+  if (failure !== undefined) {
+    const reason = `Cannot copy ${place}, which lacks ${lag} records: ${failure}`
+    return { status: 'different', reason, remedy: 'Remove the cause. The link retries where that can help', lag }
+  }
+  if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
+    const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
+    return { status: 'different', reason: `${reason}: retention or a client has deleted records`, remedy: COPY_AGAIN }
+  }
+  if (await haveDiverged(clusters, log)) {
+    const reason = `${place} has other records than the source, where it was recreated or truncated`
+    return { status: 'different', reason, remedy: COPY_AGAIN }
+  }
+  if (ours.end < theirs.end) {
+    const reason = `${place} ends at ${ours.end} here and at ${theirs.end} in the source`
+    return { status: 'pending', reason, remedy: 'Stop its producers, and wait for the link', lag }
+  }
+  if (ours.end > theirs.end) {
+    const reason = `${place} ends at ${ours.end} here, and ended at ${theirs.end} in the source a moment before`
+    return { status: 'pending', reason, remedy: 'Stop its producers' }
+  }
+  if (ours.start === theirs.start) return null
+  const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
+  return { status: 'pending', reason, remedy: WAIT }
+}
+
+/** The mirror may have followed a deletion since the source was read. */
+async function sourceStart({ source, bounds }: ComparedClusters, { topic, partition }: ComparedLog) {
+  const [found] = await listOffsets(source, [{ topic, partition, at: 'beginning' }], bounds)
+  return found!.offset
+}
+
+/** The topic has records of its own after those of the source, and deletes old ones by itself. */
+async function ofWritable(clusters: ComparedClusters, log: ComparedLog): Promise<Finding | null> {
+  const { theirs, ours } = log
+  if (theirs.start === theirs.end) return null
+  // The end of the copy takes an offset.
+  if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
+  const reason = `The source has records of ${log.topic}-${log.partition} that are missing here, where the topic is no mirror`
+  const remedy = `If it was promoted, stop its producers in the source and send their last records again. If not: ${COPY_AGAIN.toLowerCase()}`
+  return { status: 'different', reason, remedy }
+}
+
+/** Compares the last batch that both logs have. */
+async function haveDiverged({ source, own, bounds }: ComparedClusters, log: ComparedLog): Promise<boolean> {
+  const { topic, partition, theirs, ours, isCompacted } = log
+  const offset = Math.min(theirs.end, ours.end) - 1
+  if (offset < Math.max(theirs.start, ours.start)) return false
+  const read = async (client: Client) => (await fetchBatches(client, { topic, partition, offset }, bounds))?.[0]
+  const [there, here] = await Promise.all([read(source), read(own)])
+  if (there === undefined || here === undefined) return false
+  // A fetch skips the end of a copy. A record of the source at that offset was written after the promotion.
+  const isSkipped = !isCompacted && batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
+  return (isSkipped && batchRecordCount(there, 0) > 0) || contradict(there, here)
+}
+
+/**
+ * Compares all batches from the positions on, for a few seconds, and returns where to resume. `isCompacted` names the topics in which a
+ * batch may be missing on one side.
+ */
+export async function compareBatches(
+  clusters: ComparedClusters,
+  positions: readonly BatchPosition[],
+  isCompacted: (topic: string) => boolean,
+): Promise<BatchPosition[]> {
+  const { clock } = clusters.own.ports
+  const deadlineMs = clock.monotonicMs() + ROUND_MS
+  const left: BatchPosition[] = []
+  const compare = async (position: BatchPosition): Promise<void> => {
+    let offset: number | null = position.offset
+    while (offset !== null && clock.monotonicMs() < deadlineMs) {
+      offset = await compareFetch(clusters, { ...position, offset }, isCompacted(position.topic))
+    }
+    if (offset !== null) left.push({ ...position, offset })
+  }
+  await compareEach(clusters, positions, { nameOf: ({ topic }) => `records:${topic}`, compare })
+  return left
+}
+
+/** Returns the next offset to compare. Null at the end of either log, and at the first difference. */
+async function compareFetch(clusters: ComparedClusters, position: BatchPosition, isCompacted: boolean) {
+  const { source, own, bounds, differences } = clusters
+  const read = async (client: Client) => await fetchBatches(client, { ...position, bytesMax: FETCH_BYTES_MAX }, bounds)
+  const [theirs, ours] = await Promise.all([read(source), read(own)])
+  if (theirs === null || ours === null) return await laterStart(clusters, position)
+  if (theirs.length === 0 || ours.length === 0) return null
+  const end = Math.min(...[theirs, ours].map((batches) => batchLastOffset(batches.at(-1)!, 0))) + 1
+  const [there, here] = [theirs, ours].map((batches) => {
+    const kept = batches.filter((batch) => batchBaseOffset(batch, 0) < end && batchRecordCount(batch, 0) > 0)
+    return new Map(kept.map((batch) => [batchBaseOffset(batch, 0), batch]))
+  })
+  const wrong = [...there!.keys(), ...here!.keys()].find((offset) => {
+    const [one, other] = [there!.get(offset), here!.get(offset)]
+    return one === undefined || other === undefined ? !isCompacted : contradict(one, other)
+  })
+  if (wrong === undefined) return end > position.offset ? end : null
+  const reason = `The batch at offset ${wrong} of ${position.topic}-${position.partition} differs from that of the source`
+  differences.add(`records:${position.topic}`, { status: 'different', reason, remedy: COPY_AGAIN })
+  return null
+}
+
+/** Retention may overtake the comparison. Null if the offset is beyond the end of a log instead. */
+async function laterStart({ source, own, bounds }: ComparedClusters, { topic, partition, offset }: BatchPosition) {
+  const ask = async (client: Client) => await listOffsets(client, [{ topic, partition, at: 'beginning' }], bounds)
+  const start = Math.max(...(await Promise.all([ask(source), ask(own)])).map(([found]) => found!.offset))
+  return start > offset ? start : null
+}

@@ -1,0 +1,67 @@
+/** What the parts of a comparison share: the clients of both clusters, and the list of differences. */
+import { forEachAtOnce } from '@ottla/base/each.ts'
+import { hasError } from '@ottla/client/admin/link-access.ts'
+import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { textOf } from './link-failures.ts'
+import type { Bounds } from './stored-batches.ts'
+
+export interface ComparedClusters {
+  readonly source: Client
+  readonly own: Client
+  readonly bounds: Bounds
+  readonly differences: Differences
+}
+
+/** Who has to act, and how. */
+export type Finding = Pick<LinkDifference, 'status' | 'reason' | 'remedy'> & { readonly lag?: number }
+
+export const WAIT = 'Wait for the link'
+export const NO_ACTION = 'No action is needed'
+
+export class Differences {
+  /** One for each name and status: a topic may have thousands of partitions. */
+  readonly #found = new Map<string, { readonly first: LinkDifference; count: number; lag: number }>()
+
+  add(name: string, { lag = 0, ...finding }: Finding): void {
+    const key = `${name} ${finding.status}`
+    const found = this.#found.get(key) ?? { first: { name, ...finding, lag }, count: 0, lag: 0 }
+    this.#found.set(key, found)
+    found.count++
+    found.lag += lag
+  }
+
+  /** What cannot be read is unknown, and never taken to be equal or absent. */
+  unknown(name: string, error: unknown): void {
+    const reason = `Cannot compare: ${textOf(error)}`
+    const remedy = hasError(error, 'AUTHORIZATION_FAILED')
+      ? 'Grant the permission to the user of the link'
+      : 'Check that both clusters are available, and retry'
+    this.add(name, { status: 'unknown', reason, remedy })
+  }
+
+  list(): LinkDifference[] {
+    return Array.from(this.#found.values(), ({ first, count, lag }) => {
+      return { ...first, lag, reason: count === 1 ? first.reason : `${first.reason} (and ${count - 1} more)` }
+    }).sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+}
+
+/** Compares many things concurrently. One that fails is unknown. */
+export async function compareEach<Item>(
+  { differences, bounds }: ComparedClusters,
+  items: Iterable<Item>,
+  { nameOf, compare }: { nameOf: (item: Item) => string; compare: (item: Item) => Promise<void> },
+): Promise<void> {
+  let lost: unknown = null
+  const attempt = async (item: Item): Promise<void> => {
+    // Each of thousands of items would wait for the same timeout.
+    if (lost !== null) return differences.unknown(nameOf(item), lost)
+    await compare(item).catch((error: unknown) => {
+      if (!(error instanceof ProtocolError)) lost = error
+      differences.unknown(nameOf(item), error)
+    })
+  }
+  await forEachAtOnce(items, attempt, bounds)
+}

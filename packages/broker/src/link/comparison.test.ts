@@ -1,0 +1,166 @@
+/** What a link copies from unusual sources, and what the comparison with the source reports. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { verifyLink } from '@ottla/client/admin/link-verification.ts'
+import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
+import { alterGroupOffsets, createTopics, deleteRecords, deleteTopics, listGroupOffsets } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
+import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { batchesIn, checkCrc, readBatchHeader } from '@ottla/protocol/records/batch.ts'
+import { isCaughtUp, LinkedClusters, produce } from '../testing/linked-clusters.ts'
+
+const PLACE = { topic: 'orders', partition: 0 }
+
+async function differences(clusters: LinkedClusters, records = false): Promise<string[]> {
+  const comparison = await clusters.until(verifyLink(clusters.here, 'old', { records }))
+  return comparison.differences.map(({ name, status }) => `${name} ${status}`)
+}
+
+async function promote(clusters: LinkedClusters, name = 'orders'): Promise<void> {
+  await clusters.set({ type: 'topic', name }, { 'mirror.promote': 'caught-up' })
+  await clusters.reach((mirrors) => mirrors.every(({ topic }) => topic !== name))
+}
+
+async function withOrders(values: readonly string[]): Promise<LinkedClusters> {
+  const clusters = await LinkedClusters.start({ 'group.initial.rebalance.delay.ms': '0' })
+  await clusters.until(createTopics(clusters.there, [{ name: 'orders' }]))
+  await produce(clusters, clusters.there, values)
+  return clusters
+}
+
+/** As from a source without topic ids. */
+async function linkWithoutIds(clusters: LinkedClusters): Promise<void> {
+  await clusters.link('none', { 'bootstrap.servers': 'nowhere:9092' })
+  const configs = { 'mirror.link': 'old', 'mirror.source.id': ZERO_UUID }
+  await clusters.until(createTopics(clusters.here, [{ name: 'orders', configs }]))
+  await clusters.link('orders')
+}
+
+async function recreateUnseen(clusters: LinkedClusters, values: readonly string[]): Promise<void> {
+  await clusters.link('orders', { 'bootstrap.servers': 'nowhere:9092' })
+  await clusters.time.run(2000)
+  await clusters.until(deleteTopics(clusters.there, ['orders']))
+  await clusters.until(createTopics(clusters.there, [{ name: 'orders' }]))
+  await produce(clusters, clusters.there, values)
+  await clusters.link('orders')
+}
+
+test('a log that starts inside a batch is copied, and starts at the same offset', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  const { there, own, source } = clusters
+  const producer = new Producer(there)
+  await clusters.until(Promise.all([...'cdefghij'].map((value) => producer.send('orders', { value }))))
+  await clusters.until(producer[Symbol.asyncDispose]())
+  await clusters.until(deleteRecords(there, [{ ...PLACE, beforeOffset: 5 }]))
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(10))
+  await clusters.time.run(1000)
+  assert.equal(await clusters.bytesOf(own, 'orders'), await clusters.bytesOf(source, 'orders'))
+  assert.deepEqual(await differences(clusters, true), [])
+})
+
+test('a topic that is recreated in a source without ids is not appended to the old one', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  await linkWithoutIds(clusters)
+  await clusters.reach(isCaughtUp(2))
+  await produce(clusters, clusters.there, ['c'])
+  await clusters.reach(isCaughtUp(3))
+  await recreateUnseen(clusters, ['v', 'w', 'x', 'y', 'z'])
+  const [mirror] = await clusters.reach(([one]) => /recreated/.test(one?.error ?? ''))
+  assert.equal(mirror!.endOffset, 3)
+})
+
+test('the comparison finds a recreated topic of the same length, and with all batches one that ends equally', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  await linkWithoutIds(clusters)
+  await clusters.reach(isCaughtUp(2))
+  await recreateUnseen(clusters, ['x', 'y'])
+  await clusters.time.run(3000)
+  assert.deepEqual(await differences(clusters), ['records:orders different'])
+  const { differences: all } = await clusters.until(verifyLink(clusters.here, 'old', { records: true }))
+  assert.match(all.at(-1)!.reason, /^The batch at offset 0 of orders-0 differs/)
+})
+
+test('consumers get an empty batch for the end of a copy, and wait for records after it', async () => {
+  await using clusters = await withOrders(['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  await promote(clusters)
+  const connection = await clusters.until(clusters.here.connections.any({}))
+  const fetch = async (fetchOffset: number) => {
+    const topics = [{ topic: 'orders', partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 10_000 }] }]
+    const startMs = clusters.time.monotonicMs()
+    const { responses } = await clusters.until(
+      connection.request(Fetch, { maxWaitMs: 500, minBytes: 1, topics }, { versionMax: 12 }),
+    )
+    const batches = [...batchesIn(responses[0]!.partitions[0]!.records!)]
+    assert.ok(batches.every((batch) => checkCrc(batch, 0) && readBatchHeader(batch, 0).attributes === 0))
+    const counts = batches.map((batch) => readBatchHeader(batch, 0).recordCount)
+    return { counts, hasWaited: clusters.time.monotonicMs() - startMs >= 500 }
+  }
+  assert.deepEqual(await fetch(0), { counts: [1, 0], hasWaited: false })
+  assert.deepEqual(await fetch(1), { counts: [0], hasWaited: true })
+  await produce(clusters, clusters.here, ['b'])
+  assert.deepEqual(await fetch(0), { counts: [1, 0, 1], hasWaited: false })
+})
+
+test('a promoted topic equals its source until that gets another record', async () => {
+  await using clusters = await withOrders(['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  await promote(clusters)
+  await produce(clusters, clusters.here, ['own 1', 'own 2'])
+  assert.deepEqual(await differences(clusters), [])
+  await produce(clusters, clusters.there, ['late'])
+  assert.deepEqual(await differences(clusters), ['records:orders different'])
+})
+
+test('a group with a member here follows the source in the topics that the member does not consume', async () => {
+  await using clusters = await withOrders(['a', 'b', 'c'])
+  const { there, here, time } = clusters
+  await clusters.until(createTopics(there, [{ name: 'bills' }]))
+  const commit = (client: Client, topic: string, offset: number) =>
+    clusters.until(alterGroupOffsets(client, 'both', { offsets: [{ topic, partition: 0, offset }] }))
+  await commit(there, 'orders', 1)
+  await clusters.link('*')
+  await time.run(3000)
+  // Version 0 of a subscription to "bills", without user data.
+  const metadata = Buffer.from(`0000000000010005${Buffer.from('bills').toString('hex')}ffffffff`, 'hex')
+  const join = { groupId: 'both', memberId: '', sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 }
+  const protocols = [{ name: 'range', metadata }]
+  const member = await clusters.until(here.connections.any({}))
+  await clusters.until(member.request(JoinGroup, { ...join, protocolType: 'consumer', protocols }, { versionMax: 3 }))
+  for (const offset of [3, 2]) {
+    await commit(there, 'orders', offset)
+    await time.run(2000)
+    assert.equal((await clusters.until(listGroupOffsets(here, 'both')))[0]?.offset, offset)
+  }
+  await commit(there, 'bills', 0)
+  await time.run(2000)
+  assert.deepEqual(await differences(clusters), ['group:both pending'])
+})
+
+test('a topic that was created here is a difference and a failure of the link, until it is deleted', async () => {
+  await using clusters = await withOrders(['a'])
+  const { here, time } = clusters
+  await clusters.until(createTopics(here, [{ name: 'orders' }]))
+  await clusters.link('orders')
+  await time.run(3000)
+  const failing = async () => (await clusters.until(listTaskFailures(here))).map(({ subject }) => subject)
+  assert.deepEqual([await differences(clusters), await failing()], [['topic:orders different'], ['old topic:orders']])
+  await clusters.until(deleteTopics(here, ['orders']))
+  await time.run(3000)
+  assert.deepEqual([await differences(clusters), await failing()], [[], []])
+})
+
+test('a source that is unavailable is unknown, not equal', async () => {
+  await using clusters = await withOrders(['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  clusters.network.cut('source')
+  assert.deepEqual(await differences(clusters), ['source unknown'])
+  clusters.network.heal('source')
+})

@@ -1,0 +1,192 @@
+/**
+ * Compares this cluster with the source of a link. It reads both clusters with new clients, and uses nothing that the link remembers
+ * from its rounds. Whatever the link covers is either equal or in the list of differences; what cannot be read is listed as unknown.
+ */
+import { matchesWildcards } from '@ottla/base/wildcards.ts'
+import { type SourceSurvey, surveySource } from '@ottla/client/admin/link-access.ts'
+import type { LinkComparison } from '@ottla/client/admin/link-verification.ts'
+import { describeMirrors } from '@ottla/client/admin/mirrors.ts'
+import { createTopics, describeConfigs, type TopicDescription } from '@ottla/client/admin.ts'
+import type { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import type { RequestOf } from '@ottla/protocol/codec.ts'
+import { dynamicConfig, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
+import { compareGroups } from './compare-groups.ts'
+import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
+import { type ComparedClusters, compareEach, Differences, NO_ACTION, WAIT } from './compared-clusters.ts'
+import { type LinkSettings, linkSettings, OwnGroups } from './link-settings.ts'
+import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
+import { compareAcls, compareQuotas } from './mirrored-rights.ts'
+import type { BatchPosition } from './stored-batches.ts'
+
+export type VerifyRequest = RequestOf<typeof VerifyLink>
+
+export interface Verification extends LinkComparison {
+  readonly unverified: readonly BatchPosition[]
+}
+
+export interface ComparisonOptions extends Pick<ComparedClusters, 'source' | 'own'> {
+  readonly image: () => MetadataImage
+  readonly signal: AbortSignal
+}
+
+const TIMEOUT_MS_MIN = 1000
+const TIMEOUT_MS_MAX = 60_000
+
+export class Comparison {
+  readonly #request: VerifyRequest
+  readonly #image: () => MetadataImage
+  readonly #settings: LinkSettings
+  readonly #differences = new Differences()
+  readonly #clusters: ComparedClusters
+  readonly #logs: ComparedLog[] = []
+
+  constructor(request: VerifyRequest, { source, own, image, signal }: ComparisonOptions) {
+    this.#request = request
+    this.#image = image
+    this.#settings = linkSettings(dynamicConfig(image(), 'link', request.link).values)
+    const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX)
+    this.#clusters = { source, own, bounds: { timeoutMs, signal }, differences: this.#differences }
+  }
+
+  /** Never rejects. */
+  async run(): Promise<Verification> {
+    const none = { topics: [], groupCount: 0, unverified: [] }
+    const comparing = this.#request.resumeFrom.length > 0 ? this.#resume() : this.#compare()
+    const found = await comparing.catch((error: unknown) => this.#differences.unknown('source', error))
+    return { ...none, ...found, differences: this.#differences.list() }
+  }
+
+  async #resume(): Promise<Partial<Verification>> {
+    const positions = this.#request.resumeFrom.filter(({ topic }) => this.#isMirror(topic))
+    const isCompacted = (topic: string) => isCompactedTopic(this.#image().topicsByName.get(topic))
+    return { unverified: await compareBatches(this.#clusters, positions, isCompacted) }
+  }
+
+  async #compare(): Promise<Partial<Verification>> {
+    const { source, bounds } = this.#clusters
+    const { link, records } = this.#request
+    const { groups, acls, quotas } = this.#settings
+    const all = [...this.#image().topicsByName.keys()].filter((name) => this.#isMirror(name))
+    const mirrors = all.filter((name) => this.#request.topics?.includes(name) ?? true)
+    const patterns = this.#request.topics ?? this.#settings.topics
+    const unmatched = mirrors.filter((name) => !patterns.some((pattern) => matchesWildcards(pattern, name)))
+    const survey = await surveySource(source, { topics: [...patterns, ...unmatched], groups }, bounds)
+    const denied = new Set(survey.denied.map(({ name }) => name))
+    for (const { name, ...finding } of [...survey.denied, ...survey.uncertain]) this.#differences.add(name, finding)
+    this.#findMissingInSource(survey, { mirrors: mirrors.filter((name) => !denied.has(`topic:${name}`)), patterns })
+    await this.#compareTopics(survey.topics, denied)
+    const groupCount = await compareGroups(this.#clusters, {
+      groups: survey.groups.filter(({ groupId }) => !denied.has(`group:${groupId}`)),
+      logs: this.#logs,
+      isMirror: (topic) => this.#isMirror(topic),
+      ownGroups: new OwnGroups(dynamicConfig(this.#image(), 'link', link).values),
+    })
+    if (acls) await compareAcls(this.#clusters).catch((error) => this.#differences.unknown('acls', error))
+    if (quotas) await compareQuotas(this.#clusters).catch((error) => this.#differences.unknown('quotas', error))
+    const unverified = this.#logs
+      .filter(({ topic }) => records && this.#isMirror(topic))
+      .map(({ topic, partition, theirs, ours }) => ({ topic, partition, offset: Math.max(theirs.start, ours.start) }))
+    return { topics: survey.topics.map(({ name }) => name), groupCount, unverified }
+  }
+
+  #isMirror(topic: string): boolean {
+    return this.#image().topicsByName.get(topic)?.configs.get('mirror.link') === this.#request.link
+  }
+
+  #findMissingInSource(
+    { topics }: SourceSurvey,
+    { mirrors, patterns }: { readonly mirrors: readonly string[]; readonly patterns: readonly string[] },
+  ): void {
+    const present = new Set(topics.map(({ name }) => name))
+    for (const name of mirrors.filter((mirror) => !present.has(mirror))) {
+      const reason = 'The source no longer has this topic'
+      this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy: 'Delete the topic here' })
+    }
+    const idle = patterns.filter((pattern) => !topics.some(({ name }) => matchesWildcards(pattern, name)))
+    if (idle.length === 0) return
+    const reason = `No topic of the source matches ${idle.join(',')}`
+    this.#differences.add('topics', { status: 'note', reason, remedy: 'Check the pattern: * is its only wildcard' })
+  }
+
+  async #compareTopics(topics: readonly TopicDescription[], denied: ReadonlySet<string>): Promise<void> {
+    const { own, bounds } = this.#clusters
+    const mirrors = await describeMirrors(own, { link: this.#request.link, ...bounds })
+    const failed = Map.groupBy(
+      mirrors.filter(({ state }) => state === 'failed'),
+      ({ topic }) => topic,
+    )
+    const compare = async (topic: TopicDescription): Promise<void> => {
+      const { name } = topic
+      if (topic.error !== null) throw topic.error
+      const ours = this.#image().topicsByName.get(name)
+      if (ours === undefined) return await this.#explainMissing(topic)
+      const isMirror = this.#isMirror(name)
+      if (!this.#compareIdentity(topic, ours)) return
+      const { differences } = this.#clusters
+      if (isMirror) await this.#compareSettings(ours).catch((error) => differences.unknown(`settings:${name}`, error))
+      if (denied.has(`records:${name}`)) return
+      const partitions = Math.min(topic.partitions.length, ours.partitions.length)
+      const failures = new Map(failed.get(name)?.map(({ partition, error }) => [partition, error ?? '']))
+      const shared = { name, partitions, isMirror, isCompacted: isCompactedTopic(ours), failures }
+      this.#logs.push(...(await compareLogs(this.#clusters, shared)))
+    }
+    await compareEach(this.#clusters, topics, { nameOf: ({ name }) => `topic:${name}`, compare })
+  }
+
+  /** Returns whether the logs of the two topics can be compared. */
+  #compareIdentity(topic: TopicDescription, ours: TopicImage): boolean {
+    const name = `topic:${topic.name}`
+    const isMirror = this.#isMirror(topic.name)
+    const [there, here] = [topic.partitions.length, ours.partitions.length]
+    if (isMirror && !isSameTopic(ours, topic)) {
+      const reason = 'The topic was deleted and created again in the source'
+      this.#differences.add(name, { status: 'different', reason, remedy: COPY_AGAIN })
+      return false
+    }
+    if (there === here || (!isMirror && here > there)) return true
+    const reason = `The topic has ${there} partitions in the source and ${here} here`
+    const isPending = isMirror && there > here && !ours.configs.has('mirror.promote')
+    const remedy = isMirror ? COPY_AGAIN : 'Add the partitions here, or delete the topic so that the link copies it'
+    this.#differences.add(
+      name,
+      isPending ? { status: 'pending', reason, remedy: WAIT } : { status: 'different', reason, remedy },
+    )
+    return true
+  }
+
+  /** Tries what the link would do. */
+  async #explainMissing(topic: TopicDescription): Promise<void> {
+    const { own, bounds } = this.#clusters
+    const { values } = await this.#sourceSettings(topic.name)
+    const mirror = newMirror(topic, { link: this.#request.link, values })
+    const { error } = (await createTopics(own, [mirror], { ...bounds, validateOnly: true }))[0]!
+    const name = `topic:${topic.name}`
+    if (error === null || error.error === 'TOPIC_ALREADY_EXISTS') {
+      return this.#differences.add(name, { status: 'pending', reason: 'The topic is not copied yet', remedy: WAIT })
+    }
+    const reason = `The topic is not copied. ${error.message}`
+    this.#differences.add(name, { status: 'different', reason, remedy: 'Remove the cause. The link retries' })
+  }
+
+  async #compareSettings(mirror: TopicImage): Promise<void> {
+    const name = `settings:${mirror.name}`
+    const { values, adjustments } = await this.#sourceSettings(mirror.name)
+    for (const { name: setting, value } of settingChanges(mirror.configs, values)) {
+      const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} here`
+      this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
+    }
+    if (adjustments.length === 0) return
+    this.#differences.add(name, { status: 'note', reason: adjustments.join('; '), remedy: NO_ACTION })
+  }
+
+  async #sourceSettings(name: string) {
+    const { source, bounds } = this.#clusters
+    const { error, entries } = (await describeConfigs(source, [{ type: 'topic', name }], bounds))[0]!
+    if (error !== null) throw error
+    return mirrorSettings(entries)
+  }
+}
+
+function isCompactedTopic(topic: TopicImage | undefined): boolean {
+  return topic?.configs.get('cleanup.policy')?.includes('compact') ?? false
+}

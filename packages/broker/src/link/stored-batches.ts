@@ -1,0 +1,67 @@
+/** Reads single stretches of a partition from either cluster of a link, and decides whether two batches are the same. */
+import { FETCH_BY_NAME_MAX } from '@ottla/client/admin/link-access.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { batchesIn, hasDeleteHorizon, readBatchHeader } from '@ottla/protocol/records/batch.ts'
+import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
+
+export interface BatchPosition {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface Bounds {
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+}
+
+/**
+ * The batches from the offset on, at least one if there is one. Null if the offset is out of range. Makes one attempt, and rejects with
+ * ProtocolError or as a lost connection does.
+ */
+export async function fetchBatches(
+  client: Client,
+  { topic, partition, offset, bytesMax = 1 }: BatchPosition & { readonly bytesMax?: number },
+  bounds: Bounds,
+): Promise<Buffer[] | null> {
+  const connection = await leaderConnection(client, { topic, partition }, bounds)
+  const partitions = [{ partition, fetchOffset: offset, partitionMaxBytes: bytesMax }]
+  const request = { maxWaitMs: 0, minBytes: 0, maxBytes: bytesMax, topics: [{ topic, partitions }] }
+  const { responses } = await connection.request(Fetch, request, { versionMax: FETCH_BY_NAME_MAX, ...bounds })
+  const row = responses[0]?.partitions[0]
+  // A broker that throttles a client responds without partitions.
+  const error = row === undefined ? 'REQUEST_TIMED_OUT' : errorName(row.errorCode)
+  if (error === 'OFFSET_OUT_OF_RANGE') return null
+  if (error !== 'NONE') throw new ProtocolError(error, `Cannot read "${topic}-${partition}" at ${offset}: ${error}`)
+  // A source of an earlier release sends its control record, and this cluster does not.
+  return [...batchesIn(withoutMirrorEnds(row!.records ?? Buffer.alloc(0)))]
+}
+
+/** Whether the leader takes the topic's id in a fetch (KIP-516, Kafka 3.1), and so rejects one for a recreated topic. */
+export async function fetchesById(client: Client, place: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
+  return (await leaderConnection(client, place, bounds)).versionOf(Fetch, {}) > FETCH_BY_NAME_MAX
+}
+
+async function leaderConnection(client: Client, { topic, partition }: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
+  await client.metadata.find(topic, { ...bounds, timeoutMs: 0, autoCreate: false })
+  const leader = client.metadata.leader(topic, partition)
+  if (leader === undefined) throw new ProtocolError('LEADER_NOT_AVAILABLE', `"${topic}-${partition}" has no leader`)
+  return await client.connections.to(leader.leaderId, 'main', { signal: bounds.signal })
+}
+
+/**
+ * Whether two logs have different histories, given the batch that each returns for one offset. Compaction removes batches and records on
+ * either side at its own pace, so batches that do not overlap prove nothing, and a compacted batch is recognized by its header.
+ */
+export function contradict(one: Buffer, other: Buffer): boolean {
+  const [a, b] = [readBatchHeader(one, 0), readBatchHeader(other, 0)]
+  if (a.lastOffset < b.baseOffset || b.lastOffset < a.baseOffset) return false
+  if (a.baseOffset !== b.baseOffset || a.lastOffset !== b.lastOffset) return true
+  if (a.crc === b.crc) return false
+  const isCompacted = [a, b].some(
+    (side) => side.recordCount <= side.lastOffsetDelta || hasDeleteHorizon(side.attributes),
+  )
+  return !isCompacted || a.producerId !== b.producerId || a.leaderEpoch !== b.leaderEpoch
+}

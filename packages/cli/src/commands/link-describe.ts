@@ -1,0 +1,76 @@
+/** Owns `ottla link describe` and `ottla link verify`: how far a link has copied, and how this cluster differs from its source. */
+import { printable } from '@ottla/base/printable.ts'
+import type { LinkComparison } from '@ottla/client/admin/link-verification.ts'
+import { describeMirrors, type MirrorDescription, worstState } from '@ottla/client/admin/mirrors.ts'
+import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
+import { countOf, json, table } from '../output.ts'
+import { mustExist } from './link.ts'
+import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
+
+interface DescribeOptions extends BrokerOptions {
+  readonly json?: boolean
+  readonly partitions?: boolean
+}
+
+interface VerifyOptions extends BrokerOptions, AcceptOptions {
+  readonly json?: boolean
+  readonly topic?: readonly string[]
+  readonly records?: boolean
+}
+
+export async function describe(context: CommandContext, name: string, options: DescribeOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  await mustExist(client, name, context)
+  const { signal } = context
+  const mirrors = await describeMirrors(client, { link: name, signal })
+  if (options.json === true) return await print(context, json(mirrors))
+  await print(context, mirrorTable(mirrors, options))
+  const bounds = { timeoutMs: BRIEF_TIMEOUT_MS, signal }
+  const comparison = await compare(client, name, bounds)
+  await print(context, `\n${summaryOf(comparison)}${differencesText(comparison.differences)}`)
+  const failures = (await listTaskFailures(client, bounds)).filter(({ task, subject }) => {
+    return task === 'link' && subject.startsWith(`${name} `)
+  })
+  const lines = failures.map(({ nodeId, message, durationMs }) => {
+    return `Failing on broker ${nodeId} for ${Math.round(durationMs / 1000)} s: ${printable(message)}\n`
+  })
+  if (lines.length > 0) await print(context, `\n${lines.join('')}`)
+}
+
+export async function verify(context: CommandContext, name: string, options: VerifyOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  await mustExist(client, name, context)
+  const { topic: topics, records } = options
+  const comparison = await compare(client, name, { topics, records, signal: context.signal })
+  const { differences } = comparison
+  await print(context, options.json === true ? json(comparison) : summaryOf(comparison) + differencesText(differences))
+  const open = unaccepted(differences, options)
+  if (open.length > 0) throw new CommandError(`This cluster differs from the source of link "${name}"`)
+}
+
+function summaryOf({ topics, groupCount, differences }: LinkComparison): string {
+  const count = unaccepted(differences, {}).length
+  const compared = `${countOf(topics.length, 'topic')} and ${countOf(groupCount, 'group')}`
+  return `Compared ${compared} with the source: ${count === 0 ? 'no differences' : countOf(count, 'difference')}.\n`
+}
+
+function mirrorTable(mirrors: readonly MirrorDescription[], { partitions }: DescribeOptions): string {
+  if (partitions === true) {
+    const rows = mirrors.map((mirror) => [`${mirror.topic}-${mirror.partition}`, ...stateOf([mirror])])
+    return table(['PARTITION', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows)
+  }
+  const topics = Map.groupBy(mirrors, ({ topic }) => topic)
+  const rows = Array.from(topics, ([topic, all]) => [topic, all.length, ...stateOf(all)])
+  return table(['TOPIC', 'PARTITIONS', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows)
+}
+
+/** The worst state, how many records are missing, for how long, and the first problem. */
+function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
+  const areKnown = mirrors.every(({ sourceOffset }) => sourceOffset >= 0)
+  const records = mirrors.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
+  const seconds = Math.round(Math.max(...mirrors.map(({ behindMs }) => behindMs)) / 1000)
+  const problem = mirrors.find(({ error }) => error !== null)?.error ?? null
+  return [worstState(mirrors), areKnown ? records : null, areKnown ? `${seconds} s` : null, problem]
+}

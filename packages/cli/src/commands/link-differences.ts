@@ -1,0 +1,49 @@
+/** Owns how the commands of `ottla link` get, accept and print the differences between a cluster and the source of a link. */
+import { printable } from '@ottla/base/printable.ts'
+import { matchesAny } from '@ottla/client/admin/link-access.ts'
+import {
+  type LinkComparison,
+  type LinkDifference,
+  type VerifyOptions,
+  verifyLink,
+} from '@ottla/client/admin/link-verification.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { errorText } from '../exit-codes.ts'
+
+export interface AcceptOptions {
+  readonly accept?: readonly string[]
+}
+
+/** For commands that go on whatever the source responds. */
+export const BRIEF_TIMEOUT_MS = 3000
+
+/** A comparison that fails is a difference, too. */
+export async function compare(client: Client, link: string, options: VerifyOptions): Promise<LinkComparison> {
+  try {
+    return await verifyLink(client, link, options)
+  } catch (error) {
+    options.signal?.throwIfAborted()
+    const remedy = 'Check that all brokers here are available and upgraded, and retry'
+    const difference = { name: 'source', status: 'unknown', reason: errorText(error), remedy, lag: 0 } as const
+    return { topics: [], groupCount: 0, differences: [difference] }
+  }
+}
+
+/** Those that are no notes, and that `--accept` does not name. `topic:T` includes the records and settings of T. */
+export function unaccepted(differences: readonly LinkDifference[], { accept = [] }: AcceptOptions): LinkDifference[] {
+  return differences.filter(({ name, status }) => {
+    const names = [name, name.replace(/^(records|settings):/, 'topic:')]
+    return status !== 'note' && !names.some((one) => matchesAny(accept, one))
+  })
+}
+
+export function differencesText(differences: readonly LinkDifference[]): string {
+  const texts = differences.map(({ name, status, reason, remedy }) => {
+    return `${printable(`${name} (${status}): ${sentence(reason)}`)}\n  ${printable(sentence(remedy))}\n`
+  })
+  return texts.join('')
+}
+
+function sentence(text: string): string {
+  return text.endsWith('.') ? text : `${text}.`
+}

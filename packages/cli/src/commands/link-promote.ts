@@ -1,0 +1,158 @@
+/**
+ * Owns `ottla link promote`. It compares this cluster with the source before it ends the copies, and again afterwards, and succeeds only
+ * if each difference was accepted by name.
+ */
+import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
+import { describeMirrors, type MirrorDescription } from '@ottla/client/admin/mirrors.ts'
+import { describeConfigs, listTopics } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { UsageError } from '../arguments.ts'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
+import { alter, mustExist } from './link.ts'
+import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
+
+interface PromoteOptions extends BrokerOptions, AcceptOptions {
+  readonly topic?: readonly string[]
+  readonly now?: boolean
+}
+
+interface Promotion {
+  readonly context: CommandContext
+  readonly client: Client
+  readonly link: string
+  readonly options: PromoteOptions
+}
+
+const POLL_MS = 500
+/** The command fails if the link makes no progress for this long. */
+const STALLED_MS_MAX = 20_000
+
+export async function promote(context: CommandContext, link: string, options: PromoteOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  await mustExist(client, link, context)
+  const promotion = { context, client, link, options }
+  if (options.now === true) return await promoteNow(promotion)
+  const accepted = await untilEqual(promotion)
+  await print(context, differencesText(accepted))
+  const topics = await mirrorsToPromote(promotion)
+  // Such a copy would never reach the end of the source.
+  const stuck = new Set(accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(nameOf))
+  const isStuck = (topic: string) => stuck.has(`topic:${topic}`) || stuck.has(`records:${topic}`)
+  await endCopies(promotion, new Map(topics.map((topic) => [topic, isStuck(topic) ? 'now' : 'caught-up'])))
+  const { differences } = await compare(client, link, { topics: options.topic, signal: context.signal })
+  const late = unaccepted(differences, options)
+  if (late.length === 0) return
+  throw new CommandError(`The topics are promoted, but differ from the source now:\n${differencesText(late).trimEnd()}`)
+}
+
+function nameOf({ name }: LinkDifference): string {
+  return name
+}
+
+/** Waits while the link catches up. Returns the notes and the accepted differences. */
+async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference[]> {
+  const { context, client, link, options } = promotion
+  const { signal } = context
+  const progress = new Progress(client)
+  for (let round = 0; ; round++) {
+    const { differences } = await compare(client, link, { topics: options.topic, signal })
+    const open = unaccepted(differences, options)
+    if (open.length === 0) return differences
+    const left = open.reduce((sum, { lag }) => sum + lag + 1, 0)
+    if (open.some(({ status }) => status !== 'pending') || progress.isStalled(left))
+      throw await refusal(promotion, open)
+    if (round === 2) context.streams.writeError(`Waiting for the link:\n${differencesText(open)}`)
+    await client.ports.timers.sleep(POLL_MS, { signal })
+  }
+}
+
+async function refusal(promotion: Promotion, open: readonly LinkDifference[]): Promise<Error> {
+  const advice = 'To promote despite a difference, name it: --accept NAME. If the source is gone, use --now'
+  const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${advice}`
+  const failed = (await statesOf(promotion)).find(({ state }) => state === 'failed')
+  if (failed === undefined) return new CommandError(text)
+  return new UsageError(`Cannot copy ${failed.topic}-${failed.partition} to its end: ${failed.error}\n${text}`)
+}
+
+async function promoteNow(promotion: Promotion): Promise<void> {
+  const { context, client, link, options } = promotion
+  const topics = await mirrorsToPromote(promotion)
+  const bounds = { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal }
+  const { differences } = await compare(client, link, { topics: options.topic, ...bounds })
+  await print(context, differencesText(differences))
+  if (differences.some(({ name }) => name === 'source')) {
+    for (const mirror of await statesOf(promotion)) await print(context, lastKnownLag(mirror))
+  }
+  await endCopies(promotion, new Map(topics.map((topic) => [topic, 'now'])))
+}
+
+function lastKnownLag({ topic, partition, sourceOffset, endOffset }: MirrorDescription): string {
+  if (sourceOffset < 0) return `${topic}-${partition} lacks an unknown number of records\n`
+  if (sourceOffset <= endOffset) return ''
+  return `${topic}-${partition} lacks ${sourceOffset - endOffset} records that the source had when it last responded\n`
+}
+
+async function endCopies(promotion: Promotion, modes: ReadonlyMap<string, string>): Promise<void> {
+  const { context, client } = promotion
+  for (const [name, mode] of modes) await alter(context, client, { type: 'topic', name }, { 'mirror.promote': mode })
+  const progress = new Progress(client)
+  for (let left = [...modes.keys()]; ; ) {
+    const mirrors = new Set(await mirrorsAmong(promotion, left))
+    for (const topic of left)
+      if (!mirrors.has(topic)) await print(context, `Promoted ${topic}: it takes records now.\n`)
+    left = [...mirrors]
+    if (left.length === 0) return
+    const states = (await statesOf(promotion)).filter(({ topic }) => mirrors.has(topic))
+    const lag = states.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
+    if (progress.isStalled(left.length + lag)) {
+      const reason = states.find(({ error }) => error !== null)?.error ?? 'a cluster or a partition is unavailable'
+      const advice = 'The promotion continues in the background. If the source is gone, use --now'
+      throw new CommandError(`Not promoted yet: ${left.join(', ')}: ${reason}\n${advice}`)
+    }
+    await client.ports.timers.sleep(POLL_MS, { signal: context.signal })
+  }
+}
+
+async function statesOf({ context, client, link, options }: Promotion): Promise<MirrorDescription[]> {
+  const mirrors = await describeMirrors(client, { link, signal: context.signal })
+  return mirrors.filter(({ topic }) => options.topic?.includes(topic) ?? true)
+}
+
+async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]> {
+  const { context, client, link, options } = promotion
+  const names = (await listTopics(client, { signal: context.signal })).map(({ name }) => name)
+  const all = await mirrorsAmong(promotion, names)
+  const asked = options.topic ?? all
+  const unknown = asked.filter((topic) => !all.includes(topic))
+  if (unknown.length > 0) throw new UsageError(`The link "${link}" has no mirror of ${unknown.join(', ')}`)
+  if (asked.length === 0) throw new UsageError(`The link "${link}" has no mirrors`)
+  return asked
+}
+
+/** By their settings: `describeMirrors` omits a topic whose partitions have no leader at the moment. */
+async function mirrorsAmong({ context, client, link }: Promotion, names: readonly string[]): Promise<string[]> {
+  const topics = names.map((name) => ({ type: 'topic', name }) as const)
+  const described = await describeConfigs(client, topics, { names: ['mirror.link'], signal: context.signal })
+  for (const { error } of described) if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+  return described
+    .filter(({ entries }) => entries.some(({ value }) => value === link))
+    .map(({ resource }) => resource.name)
+}
+
+/** Progress is a new minimum of the work that is left. A source that is still written to soon gives none. */
+class Progress {
+  readonly #clock: Client['ports']['clock']
+  #least = Number.POSITIVE_INFINITY
+  #sinceMs = 0
+
+  constructor({ ports }: Client) {
+    this.#clock = ports.clock
+  }
+
+  isStalled(left: number): boolean {
+    const nowMs = this.#clock.monotonicMs()
+    if (left < this.#least) [this.#least, this.#sinceMs] = [left, nowMs]
+    return nowMs - this.#sinceMs > STALLED_MS_MAX
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * Owns `ottla topic export`: writes partitions as log segments that Apache Kafka opens, with each batch at its offset.
+ *
+ * The batches get leader epoch 0, which is outside their checksum. A Java consumer commits the epoch of its last batch, and ignores the
+ * metadata of a partition whose epoch is lower. Kafka builds the indexes and the producer state when it starts.
+ */
+import { join } from 'node:path'
+import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
+import { describeTopics, listOffsets } from '@ottla/client/admin.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { Fetcher } from '@ottla/client/consumer/fetcher.ts'
+import { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
+import { UsageError } from '../arguments.ts'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { CommandError, throwFirst } from '../exit-codes.ts'
+import { table } from '../output.ts'
+
+interface ExportOptions extends BrokerOptions {
+  readonly to: string
+}
+
+interface Place {
+  readonly topic: string
+  readonly partition: number
+}
+
+/** In the header of a batch. */
+const LEADER_EPOCH_AT = 12
+/** Kafka's default. */
+const SEGMENT_BYTES_MAX = 1024 ** 3
+/** Kafka's indexes have 32 bits for an offset within a segment. */
+const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
+
+export async function exportTopics(context: CommandContext, names: string[], options: ExportOptions): Promise<void> {
+  await using client = await context.openClient(options.bootstrap)
+  const { disk, signal } = context
+  const topics = await describeTopics(client, names, { signal })
+  throwFirst(topics.map(({ error }) => error))
+  const places = topics.flatMap(({ name: topic, partitions }) =>
+    partitions.map(({ partition }) => ({ topic, partition })),
+  )
+  const directoryOf = ({ topic, partition }: Place) => join(options.to, `${topic}-${partition}`)
+  const taken = places.map(directoryOf).find((directory) => disk.exists(directory))
+  if (taken !== undefined) throw new UsageError(`${taken} exists: export to an empty directory`)
+  const offsetsAt = async (at: 'beginning' | 'end', isolation: 'read_committed' | 'read_uncommitted') => {
+    const queries = places.map((place) => ({ ...place, at }))
+    return (await listOffsets(client, queries, { isolation, signal })).map(({ offset }) => offset)
+  }
+  const starts = await offsetsAt('beginning', 'read_uncommitted')
+  const ends = await offsetsAt('end', 'read_uncommitted')
+  // No coordinator of the other cluster would ever end such a transaction.
+  const open = (await offsetsAt('end', 'read_committed')).findIndex((stable, i) => stable < ends[i]!)
+  if (open >= 0) {
+    const { topic, partition } = places[open]!
+    throw new CommandError(`${topic}-${partition} has an open transaction: stop its producers, and wait until it ends`)
+  }
+  for (const [i, place] of places.entries()) {
+    const position = new PartitionPosition({ ...place, offset: starts[i]!, untilOffset: ends[i]! })
+    await exportPartition(client, position, { disk, signal, directory: directoryOf(place) })
+  }
+  const grown = (await offsetsAt('end', 'read_uncommitted')).findIndex((end, i) => end !== ends[i])
+  if (grown >= 0) throw new CommandError(`${places[grown]!.topic} was written to during the export: stop its producers`)
+  const rows = places.map(({ topic, partition }, i) => [`${topic}-${partition}`, starts[i]!, ends[i]!])
+  await print(context, table(['PARTITION', 'START', 'END'], rows))
+}
+
+async function exportPartition(
+  client: Client,
+  position: PartitionPosition,
+  { disk, directory, signal }: { disk: Disk; directory: string; signal: AbortSignal },
+): Promise<void> {
+  disk.makeDirectory(directory)
+  using segments = new SegmentFiles(disk, directory)
+  await using fetcher = new Fetcher(client, { showsControl: true })
+  fetcher.add([position])
+  for (;;) {
+    const batch = await fetcher.next({ ends: true, signal })
+    if (batch === undefined) break
+    const bytes = Buffer.from(batch.bytes)
+    bytes.writeInt32BE(0, LEADER_EPOCH_AT)
+    await segments.append(bytes, batch.header)
+    fetcher.release(batch)
+  }
+  await segments.finish(position.untilOffset)
+}
+
+class SegmentFiles implements Disposable {
+  readonly #disk: Disk
+  readonly #directory: string
+  #active: { readonly file: DiskFile; readonly baseOffset: number; bytes: number } | null = null
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk
+    this.#directory = directory
+  }
+
+  async append(batch: Buffer, { baseOffset, lastOffset }: { baseOffset: number; lastOffset: number }): Promise<void> {
+    const active = this.#active
+    const isFull = (bytes: number, first: number) =>
+      bytes > SEGMENT_BYTES_MAX || lastOffset - first > SEGMENT_OFFSETS_MAX
+    if (active === null || isFull(active.bytes + batch.length, active.baseOffset)) await this.#roll(baseOffset)
+    this.#active!.file.write(batch, this.#active!.bytes)
+    this.#active!.bytes += batch.length
+  }
+
+  /** The name of an empty segment gives an empty log its end offset. */
+  async finish(endOffset: number): Promise<void> {
+    if (this.#active === null) await this.#roll(endOffset)
+    await this.#active!.file.sync()
+    await this.#disk.syncNames(this.#directory)
+  }
+
+  [Symbol.dispose](): void {
+    this.#active?.file.close()
+    this.#active = null
+  }
+
+  async #roll(baseOffset: number): Promise<void> {
+    await this.#active?.file.sync()
+    this[Symbol.dispose]()
+    const path = join(this.#directory, `${String(baseOffset).padStart(20, '0')}.log`)
+    this.#active = { file: this.#disk.open(path, { create: true }), baseOffset, bytes: 0 }
+  }
+}

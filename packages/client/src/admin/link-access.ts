@@ -1,0 +1,153 @@
+/**
+ * Owns the check of what the user of a link may see and read in the source cluster. Kafka omits from its lists what a user may not
+ * describe, so a list alone never proves that nothing is missing.
+ */
+import { matchesWildcards } from '@ottla/base/wildcards.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
+import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Client } from '../client.ts'
+import { listAcls } from './acls.ts'
+import { type AdminOptions, ask } from './call.ts'
+import { describeLogDirs } from './cluster.ts'
+import { type GroupListing, listGroups } from './groups.ts'
+import type { LinkDifference } from './link-verification.ts'
+import { describeTopics, listTopics, type TopicDescription } from './topics.ts'
+
+export interface LinkPatterns {
+  readonly topics: readonly string[]
+  readonly groups: readonly string[]
+}
+
+export interface SourceSurvey {
+  /** Those that match a pattern, and that the user may describe. */
+  readonly topics: readonly TopicDescription[]
+  readonly groups: readonly GroupListing[]
+  /** Permissions that the user is known to lack. */
+  readonly denied: readonly LinkDifference[]
+  /** Patterns that may match more than the user sees. */
+  readonly uncertain: readonly LinkDifference[]
+}
+
+/** `all`: the source has no authorizer. `listed`: the user may describe the cluster. `filtered`: it may not. */
+type Visibility = 'all' | 'listed' | 'filtered'
+
+/** Takes the place of `*`, to try a pattern that matches nothing visible. */
+const PROBE = 'ottla-link-probe'
+/** The last version of Fetch with names of topics. */
+export const FETCH_BY_NAME_MAX = 12
+
+export function matchesAny(patterns: readonly string[], name: string): boolean {
+  return patterns.some((pattern) => matchesWildcards(pattern, name))
+}
+
+export function hasError(error: unknown, ending: string): boolean {
+  return error instanceof ProtocolError && error.error.endsWith(ending)
+}
+
+export function missingPermission(name: string, permission: string): LinkDifference {
+  const reason = `The user of the link lacks ${permission} in the source`
+  return { name, status: 'unknown', reason, remedy: 'Grant it there', lag: 0 }
+}
+
+/** Rejects if the source is unavailable. */
+export async function surveySource(
+  source: Client,
+  patterns: LinkPatterns,
+  options: AdminOptions,
+): Promise<SourceSurvey> {
+  // The permissions are read after the lists, so that one that is revoked in between cannot hide anything.
+  const [allTopics, allGroups] = await Promise.all([
+    listTopics(source, options),
+    patterns.groups.length === 0 ? [] : listGroups(source, options),
+  ])
+  const topics = allTopics.filter(({ name, isInternal }) => !isInternal && matchesAny(patterns.topics, name))
+  const groups = allGroups.filter(({ groupId }) => matchesAny(patterns.groups, groupId))
+  const visibility = await visibilityOf(source, options)
+  if (visibility === 'all') return { topics, groups, denied: [], uncertain: [] }
+  const visible = new Set(allTopics.map(({ name }) => name))
+  const stored = visibility === 'listed' ? await storedTopics(source, options) : null
+  const hidden = stored?.filter((name) => !visible.has(name) && matchesAny(patterns.topics, name)) ?? []
+  const groupIds = groups.map(({ groupId }) => groupId)
+  const isListed = visibility === 'listed'
+  const denied = await Promise.all([
+    undescribedTopics(
+      source,
+      [...hidden, ...probes(patterns.topics, stored ?? [...visible], stored !== null)],
+      options,
+    ),
+    unreadableTopics(source, topics, options),
+    undescribedGroups(source, [...groupIds, ...probes(patterns.groups, groupIds, isListed)], options),
+  ])
+  const uncertain = [
+    ...(stored === null ? possiblyHidden('topics', patterns.topics) : []),
+    ...(isListed ? [] : possiblyHidden('groups', patterns.groups)),
+  ]
+  return { topics, groups, denied: denied.flat(), uncertain }
+}
+
+async function visibilityOf(source: Client, options: AdminOptions): Promise<Visibility> {
+  try {
+    await listAcls(source, { resourceType: 'cluster' }, options)
+    return 'listed'
+  } catch (error) {
+    if (hasError(error, 'SECURITY_DISABLED')) return 'all'
+    if (error instanceof ProtocolError && error.retriable) throw error
+    return 'filtered'
+  }
+}
+
+/** DescribeLogDirs names all topics, whatever their ACLs. Null if the source does not serve it. */
+async function storedTopics(source: Client, options: AdminOptions): Promise<string[] | null> {
+  const directories = await describeLogDirs(source, options).catch(() => [])
+  if (directories.length === 0) return null
+  const names = new Set(directories.flatMap(({ replicas }) => replicas.map(({ topic }) => topic)))
+  return [...names].filter((name) => !/^__(consumer_offsets|transaction_state|share_group_state)$/.test(name))
+}
+
+/** A name for each pattern that matches nothing in a list that may be incomplete. */
+function probes(patterns: readonly string[], names: readonly string[], isComplete: boolean): string[] {
+  if (isComplete) return []
+  const unmatched = patterns.filter((pattern) => !names.some((name) => matchesWildcards(pattern, name)))
+  return unmatched.map((pattern) => pattern.replaceAll('*', PROBE))
+}
+
+function possiblyHidden(name: 'topics' | 'groups', patterns: readonly string[]): LinkDifference[] {
+  const open = patterns.filter((pattern) => pattern.includes('*'))
+  if (open.length === 0) return []
+  const reason = `The source may have ${name} matching ${open.join(',')} that the user of the link cannot see`
+  const remedy = `Grant Describe on the cluster there, or give --${name} without wildcards`
+  return [{ name, status: 'unknown', reason, remedy, lag: 0 }]
+}
+
+function undescribed(type: 'topic' | 'group', name: string): LinkDifference {
+  return name.includes(PROBE)
+    ? missingPermission(`${type}s`, `Describe on the ${type}s ${name.replaceAll(PROBE, '*')}`)
+    : missingPermission(`${type}:${name}`, `Describe on this ${type}`)
+}
+
+async function undescribedTopics(source: Client, names: string[], options: AdminOptions): Promise<LinkDifference[]> {
+  const described = await describeTopics(source, names, options)
+  const denied = described.filter(({ error }) => hasError(error, 'AUTHORIZATION_FAILED'))
+  return denied.map(({ name }) => undescribed('topic', name))
+}
+
+/** A broker checks the ACLs first, so any broker can be asked, whether it leads the partition or not. */
+async function unreadableTopics(source: Client, topics: readonly TopicDescription[], options: AdminOptions) {
+  if (topics.length === 0) return []
+  const partitions = [{ partition: 0, fetchOffset: Number.MAX_SAFE_INTEGER, partitionMaxBytes: 0 }]
+  const request = { maxWaitMs: 0, minBytes: 0, topics: topics.map(({ name }) => ({ topic: name, partitions })) }
+  const call = { api: Fetch, request, reads: true, versionMax: FETCH_BY_NAME_MAX }
+  const { responses } = await ask(source, call, options)
+  return responses
+    .filter(({ partitions: [row] }) => errorName(row?.errorCode ?? 0) === 'TOPIC_AUTHORIZATION_FAILED')
+    .map(({ topic }) => missingPermission(`records:${topic}`, 'Read on this topic'))
+}
+
+/** As for topics, any broker can be asked. */
+async function undescribedGroups(source: Client, groups: string[], options: AdminOptions): Promise<LinkDifference[]> {
+  if (groups.length === 0) return []
+  const response = await ask(source, { api: DescribeGroups, request: { groups }, reads: true }, options)
+  const denied = response.groups.filter(({ errorCode }) => errorName(errorCode) === 'GROUP_AUTHORIZATION_FAILED')
+  return denied.map(({ groupId }) => undescribed('group', groupId))
+}

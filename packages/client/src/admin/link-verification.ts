@@ -1,0 +1,63 @@
+/** Owns the request that compares a cluster with the source of one of its links. */
+import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import { abortOf } from '../abort.ts'
+import type { Client } from '../client.ts'
+import { type AdminOptions, ask, errorOf } from './call.ts'
+
+export interface LinkDifference {
+  /** `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas` or `source`. */
+  readonly name: string
+  /**
+   * `pending`: the link is expected to remove the difference. `different`: an operator has to. `unknown`: one side could not be read.
+   * `note`: nothing of the source is missing.
+   */
+  readonly status: 'pending' | 'different' | 'unknown' | 'note'
+  readonly reason: string
+  readonly remedy: string
+  /** How many offsets the copy lacks; 0 if the difference is not one of records. */
+  readonly lag: number
+}
+
+export interface LinkComparison {
+  /** The topics that were compared. */
+  readonly topics: readonly string[]
+  /** How many groups of the source have offsets in these topics. */
+  readonly groupCount: number
+  readonly differences: readonly LinkDifference[]
+}
+
+export interface VerifyOptions extends AdminOptions {
+  /** All that the link covers when left out. */
+  readonly topics?: readonly string[] | undefined
+  /** Compare the checksum of every batch. Both clusters send all their records to a broker. */
+  readonly records?: boolean | undefined
+}
+
+/** For each request of the broker to either cluster. */
+const REQUEST_TIMEOUT_MS = 10_000
+/** A comparison of thousands of topics makes many requests. */
+const RESPONSE_TIMEOUT_MS = 300_000
+
+/** `timeoutMs` bounds each request of the broker. Rejects with UnsupportedVersionError if the broker is of an earlier release. */
+export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
+  const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
+  await client.metadata.refresh(abortOf(options))
+  // The controller runs the link, and copies at once what it finds to be missing.
+  const { controllerId } = client.metadata
+  const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
+  const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {
+    const call = { api: VerifyLink, request: { link, topics, timeoutMs, records, resumeFrom }, reads: false, ...broker }
+    const response = await ask(client, call, { timeoutMs: RESPONSE_TIMEOUT_MS, ...abortOf(options) })
+    const error = errorOf(`verify link "${link}"`, response.errorCode, response.errorMessage)
+    if (error !== null) throw error
+    return response
+  }
+  const first = await send([])
+  const differences = [...first.differences]
+  for (let { unverified } = first; unverified.length > 0; ) {
+    const next = await send(unverified)
+    differences.push(...next.differences)
+    unverified = next.unverified
+  }
+  return { topics: first.topics, groupCount: first.groupCount, differences: differences as LinkDifference[] }
+}

@@ -1,0 +1,25 @@
+/** Owns the request for the background tasks that are failing on Ottla's brokers. */
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
+import type { Client } from '../client.ts'
+import { type AdminOptions, ask } from './call.ts'
+
+export interface TaskFailure {
+  readonly nodeId: number
+  readonly task: string
+  /** Empty if the task fails as a whole. That of a link begins with its name and a space. */
+  readonly subject: string
+  readonly message: string
+  readonly durationMs: number
+}
+
+/** Leaves out brokers that do not respond, lack the request, or deny it. */
+export async function listTaskFailures(
+  client: Client,
+  { nodeIds = [...client.connections.brokers.keys()], ...options }: AdminOptions & { nodeIds?: readonly number[] } = {},
+): Promise<TaskFailure[]> {
+  const asked = nodeIds.map(async (nodeId) => {
+    const { failures } = await ask(client, { api: DescribeTaskFailures, request: {}, reads: true, nodeId }, options)
+    return failures.map((failure) => ({ nodeId, ...failure }))
+  })
+  return (await Promise.allSettled(asked)).flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []))
+}

@@ -1,0 +1,18 @@
+/** DescribeTaskFailures (10010), of Ottla: the background tasks of a broker that are failing. */
+import { api } from '../codec.ts'
+import { array, int16, int32, int64, string } from '../types.ts'
+
+export const DescribeTaskFailures = api(10_010, 'DescribeTaskFailures', { versions: [0, 0], flexible: 0, listeners: ['broker'] }, {
+  request: {},
+  response: {
+    throttleTimeMs: int32.default(0),
+    errorCode:      int16,
+    failures:       array({
+      task:       string,
+      /** Empty if the task fails as a whole. */
+      subject:    string,
+      message:    string,
+      durationMs: int64,
+    }),
+  },
+})

@@ -1,0 +1,225 @@
+/**
+ * `ottla link promote` after random changes of the source, up to the moment of the command: either both clusters are equal afterwards, or
+ * the command fails and names a difference. Equality is judged by superusers, without the comparison of the link.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { type Random, seededRandom } from '@ottla/base/random.ts'
+import { eachSeed } from '@ottla/base/seeds.ts'
+import { LinkedClusters, SECURED_LOGIN } from '@ottla/broker/testing/linked-clusters.ts'
+import type { StillWorld } from '@ottla/broker/testing/still-world.ts'
+import { runCommand } from '@ottla/cli/run.ts'
+import { fakeStreams } from '@ottla/cli/testing.ts'
+import * as admin from '@ottla/client/admin.ts'
+import { type Client, openClient } from '@ottla/client/client.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
+
+const TOPICS = ['t-a', 't-b', 't-c']
+const GROUPS = ['g-a', 'g-b']
+const CHANGES_MAX = 25
+const OF_LINK = { patternType: 'literal', principal: 'User:link', host: '*' } as const
+const CLUSTER = { resourceType: 'cluster', resourceName: 'kafka-cluster' } as const
+
+/** What the migration guide asks for. */
+const PERMISSIONS: readonly admin.Acl[] = (
+  [
+    { resourceType: 'topic', resourceName: '*', operation: 'read' },
+    { resourceType: 'topic', resourceName: '*', operation: 'describeConfigs' },
+    { resourceType: 'group', resourceName: '*', operation: 'describe' },
+    { ...CLUSTER, operation: 'describe' },
+    { ...CLUSTER, operation: 'describeConfigs' },
+  ] as const
+).map((acl) => ({ ...OF_LINK, ...acl, permission: 'allow' }))
+
+test('after a promotion both clusters are equal, or the command fails and names the difference', async () => {
+  const outcomes = { equal: 0, rejected: 0 }
+  const areFixed = await eachSeed({ file: import.meta.url, count: 24 }, async (seed) => {
+    await using clusters = await LinkedClusters.startSecured()
+    outcomes[await new Migration(clusters, seed).run()]++
+  })
+  if (areFixed) assert.ok(outcomes.equal >= 6 && outcomes.rejected >= 6, JSON.stringify(outcomes))
+})
+
+class Migration {
+  readonly #clusters: LinkedClusters
+  readonly #random: Random
+  /** Whether a change was made that the link cannot follow, or cannot see. */
+  #isObstructed = false
+  readonly #history: string[] = []
+
+  constructor(clusters: LinkedClusters, seed: number) {
+    this.#clusters = clusters
+    this.#random = seededRandom(`migration ${seed}`)
+  }
+
+  async run(): Promise<'equal' | 'rejected'> {
+    const clusters = this.#clusters
+    const { there, time } = clusters
+    await time.until(admin.createAcls(there, PERMISSIONS))
+    await time.until(admin.createTopics(there, [{ name: 't-a', partitions: 2 }]))
+    const [before, after] = [this.#random.below(CHANGES_MAX / 2), this.#random.below(CHANGES_MAX)]
+    for (let i = 0; i < before; i++) await time.until(this.#change(false))
+    await clusters.link('t-*', { ...SECURED_LOGIN, acls: 'true', quotas: 'true' })
+    const mayObstruct = this.#random.below(3) > 0
+    for (let i = 0; i < after; i++) {
+      await time.run(this.#pick([0, 0, 50, 700, 2000]))
+      await time.until(this.#change(mayObstruct))
+    }
+    const { code, text } = await this.#ottla('link', 'promote', 'old')
+    const context = `${text}\nafter ${this.#history.join(', ')}`
+    if (code !== 0) {
+      assert.ok(this.#isObstructed, `The link could have followed: ${context}`)
+      assert.match(text, /^((topic|records|settings):t-|group:g-|topics|groups|acls|quotas)\S* \(\w+\): /m, context)
+      return 'rejected'
+    }
+    assert.deepEqual(await time.until(this.#missing()), [], context)
+    return 'equal'
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[this.#random.below(items.length)]!
+  }
+
+  async #change(mayObstruct: boolean): Promise<void> {
+    const topics = await admin.listTopics(this.#clusters.there)
+    const topic = this.#pick(topics.filter(({ isInternal }) => !isInternal))
+    const isObstacle = mayObstruct && this.#random.below(6) === 0
+    const [name, change] = this.#pick(Object.entries(isObstacle ? this.#obstacles(topic) : this.#changes(topic)))
+    this.#isObstructed ||= isObstacle
+    this.#history.push(`${name} ${topic.name}`)
+    await change()
+  }
+
+  #changes({ name: topic, partitions }: admin.TopicDescription): Record<string, () => Promise<unknown>> {
+    const { there } = this.#clusters
+    const place = { topic, partition: this.#random.below(partitions.length) }
+    const someOffset = async () => {
+      const [end] = await admin.listOffsets(there, [{ ...place, at: 'end' }])
+      return this.#random.below(end!.offset + 1)
+    }
+    const commit = async () => {
+      const offsets = [{ ...place, offset: await someOffset() }]
+      await admin.alterGroupOffsets(there, this.#pick(GROUPS), { offsets })
+    }
+    const produce = () => this.#produce(there, place)
+    const retention = { name: 'retention.ms', operation: 'set', value: `${1e9 + this.#random.below(9)}` } as const
+    const acl = { ...PERMISSIONS[0]!, principal: `User:u${this.#random.below(3)}`, resourceName: topic }
+    const quota = { entity: { user: `u${this.#random.below(3)}` }, values: { producer_byte_rate: 1e9 } }
+    return {
+      produce,
+      'produce more': produce,
+      commit,
+      'commit again': commit,
+      transact: () => this.#transact(place),
+      trim: async () => await admin.deleteRecords(there, [{ ...place, beforeOffset: await someOffset() }]),
+      create: () => admin.createTopics(there, [{ name: this.#pick(TOPICS) }]),
+      grow: () => admin.createPartitions(there, [{ name: topic, total: partitions.length + 1 }]),
+      configure: () =>
+        admin.incrementalAlterConfigs(there, [{ resource: { type: 'topic', name: topic }, changes: [retention] }]),
+      allow: () => admin.createAcls(there, [acl]),
+      limit: () => admin.alterQuotas(there, [quota]),
+    }
+  }
+
+  /** Most of them change the source afterwards, so that something is missing if the obstacle goes unnoticed. */
+  #obstacles(topic: admin.TopicDescription): Record<string, () => Promise<unknown>> {
+    const { there, here } = this.#clusters
+    const { produce, commit } = this.#changes(topic)
+    const deny = (acl: Pick<admin.Acl, 'resourceType' | 'resourceName' | 'operation'>) =>
+      admin.createAcls(there, [{ ...OF_LINK, ...acl, permission: 'deny' }])
+    const addTopic = async (name: string) => {
+      await admin.createTopics(there, [{ name }])
+      await this.#produce(there, { topic: name, partition: 0 })
+    }
+    const ofTopic = this.#pick(['all', 'read', 'describeConfigs'] as const)
+    const offsets = [{ topic: topic.name, partition: 0, offset: 1000 }]
+    const steps: Record<string, (() => Promise<unknown>)[]> = {
+      'hide a new topic': [
+        () => deny({ resourceType: 'topic', resourceName: 't-h', operation: ofTopic }),
+        () => addTopic('t-h'),
+      ],
+      'deny a topic': [() => deny({ resourceType: 'topic', resourceName: topic.name, operation: ofTopic }), produce!],
+      'hide a group': [() => deny({ resourceType: 'group', resourceName: 'g-a', operation: 'describe' }), commit!],
+      revoke: [() => admin.deleteAcls(there, [this.#pick(PERMISSIONS)]), commit!, produce!],
+      recreate: [() => admin.deleteTopics(there, [topic.name]), () => addTopic(topic.name)],
+      'create here first': [() => admin.createTopics(here, [{ name: 't-l' }]), () => addTopic('t-l')],
+      collide: [() => admin.createTopics(here, [{ name: 't-x_y' }]), () => addTopic('t-x.y')],
+      'commit here': [() => admin.alterGroupOffsets(here, 'g-a', { offsets }), commit!],
+    }
+    const inOrder = (all: readonly (() => Promise<unknown>)[]) => async () => {
+      for (const step of all) await step()
+    }
+    return Object.fromEntries(Object.entries(steps).map(([name, all]) => [name, inOrder(all)]))
+  }
+
+  /** One batch with several records. */
+  async #produce(client: Client, { topic, partition }: { topic: string; partition: number }): Promise<void> {
+    await client.metadata.refresh({})
+    await using producer = new Producer(client)
+    const values = Array.from({ length: 1 + this.#random.below(9) }, () => `${this.#random.below(1e6)}`)
+    await Promise.all(values.map((value) => producer.send(topic, { partition, value })))
+  }
+
+  async #transact({ topic, partition }: { topic: string; partition: number }): Promise<void> {
+    await this.#clusters.there.metadata.refresh({})
+    await using producer = new Producer(this.#clusters.there, { transactionalId: 'ledger' })
+    const isAborted = this.#random.below(2) === 0
+    const transacting = producer.transaction(async (transaction) => {
+      await transaction.send(topic, { partition, value: 'in a transaction' })
+      if (isAborted) throw new Error('aborted on purpose')
+    })
+    await (isAborted ? transacting.catch(() => undefined) : transacting)
+  }
+
+  async #ottla(...args: string[]): Promise<{ code: number; text: string }> {
+    const { time, network } = this.#clusters
+    let text = ''
+    const write = (more: string | Uint8Array): null => {
+      text += String(more)
+      return null
+    }
+    const ports = { network: network.join('operator'), clock: time, timers: time, random: this.#random }
+    const context = {
+      streams: fakeStreams({ write, writeError: write }),
+      clock: time,
+      disk: new MemoryDisk(),
+      signal: new AbortController().signal,
+      openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
+    }
+    const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))
+    return { code, text }
+  }
+
+  /** The facts of the source that do not hold here. */
+  async #missing(): Promise<string[]> {
+    const { there, here, source, own } = this.#clusters
+    const ours = new Set(await factsOf(here, own))
+    return (await factsOf(there, source)).filter((fact) => !ours.has(fact))
+  }
+}
+
+async function factsOf(client: Client, { broker }: StillWorld): Promise<string[]> {
+  const facts: string[] = []
+  for (const partition of broker.partitions().filter(({ topicName }) => topicName.startsWith('t-'))) {
+    const { topicName: name, index, logStartOffset, logEndOffset, log } = partition
+    const [described] = await admin.describeConfigs(client, [{ type: 'topic', name }], { names: ['retention.ms'] })
+    facts.push(`${name}-${index} starts at ${logStartOffset}, retention.ms=${described!.entries[0]!.value}`)
+    for (let offset = logStartOffset; offset < logEndOffset; ) {
+      const lease = await log.read({ offset, maxOffset: logEndOffset, maxBytes: 1_000_000, minOneBatch: true })
+      for (const batch of batchesIn(Buffer.concat(lease.parts))) {
+        if (batchRecordCount(batch, 0) > 0) facts.push(`${name}-${index} has ${batch.toString('hex')}`)
+        offset = batchLastOffset(batch, 0) + 1
+      }
+      lease.release()
+    }
+  }
+  for (const groupId of GROUPS) {
+    const offsets = await admin.listGroupOffsets(client, groupId)
+    facts.push(...offsets.map(({ topic, partition, offset }) => `${groupId} is at ${offset} of ${topic}-${partition}`))
+  }
+  const acls = (await admin.listAcls(client)).filter(({ resourceType }) => resourceType !== 'cluster')
+  const quotas = (await admin.listQuotas(client)).map(({ entity, values }) => [entity, [...values]])
+  return [...facts, ...[...acls, ...quotas].map((one) => JSON.stringify(one))]
+}
