@@ -142,7 +142,7 @@ export class ApacheKafka implements AsyncDisposable {
       properties,
       propertiesText({
         ...singleNode(ports, dataDirectory, settings, more),
-        ...(options.controller === undefined ? {} : brokerAlone(ports, options.controller)),
+        ...(options.controller === undefined ? {} : brokerAlone(ports, options.controller, more)),
         ...advertised,
         ...settings,
       }),
@@ -281,11 +281,11 @@ function singleNode(
   }
 }
 
-function brokerAlone({ port }: Ports, controller: { readonly id: number; readonly port: number }) {
+function brokerAlone({ port }: Ports, controller: { readonly id: number; readonly port: number }, more: string) {
   return {
     'process.roles': 'broker',
     'controller.quorum.voters': `${controller.id}@127.0.0.1:${controller.port}`,
-    listeners: `PLAINTEXT://127.0.0.1:${port}`,
+    listeners: `PLAINTEXT://127.0.0.1:${port}${more}`,
   }
 }
 

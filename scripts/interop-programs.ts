@@ -147,6 +147,12 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA, LIBRDKAFKA, VENV],
   },
   {
+    name: 'links-guide',
+    path: 'links/guide.ts',
+    summary: 'Follows docs/moving.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
+    needs: [KAFKA, 'etcd', 'openssl'],
+  },
+  {
     name: 'links-throughput',
     path: 'links/throughput.ts',
     usage: '[GB] [CLASSPATH]',

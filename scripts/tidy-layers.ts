@@ -56,7 +56,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
       ],
       console: ['server/settings.ts', 'server/thread/console-thread.ts', 'server/thread/messages.ts'],
     },
-    inTests: { client: ['fake-broker.ts', 'producer/producer.ts'] },
+    inTests: { client: ['admin/task-failures.ts', 'fake-broker.ts', 'producer/producer.ts'] },
   },
   // The entry points of the installed package only export from these packages.
   ottla: { imports: ['client', 'protocol'], only: { broker: ['broker.ts', 'config.ts', 'local-cluster.ts'] } },

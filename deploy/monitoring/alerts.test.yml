@@ -56,6 +56,19 @@ tests:
             exp_annotations:
               summary: Group still makes no progress in t, partition 0
               action: Look into the log of its members. One record may fail again and again.
+  - name: a background task that keeps failing fires an alert, and a brief failure does not
+    interval: 15s
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="b1",task="link"}', values: '1x60' }
+      - { series: 'ottla_background_task_failures{instance="b1",task="replication"}', values: '1x4 0x56' }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: OttlaBackgroundTaskFailing
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b1, task: link }
+            exp_annotations:
+              summary: The background task link is failing on b1
+              action: See the error in "ottla top" or in the console.
   - name: a copy that has stopped, and one that is late, are told
     interval: 15s
     input_series:

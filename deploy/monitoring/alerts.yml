@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is near its limit: its event loop is {{ $value | humanize }} ms late"
           action: Move leaders to other brokers (ottla cluster balance), or add one.
+      - alert: OttlaBackgroundTaskFailing
+        expr: ottla_background_task_failures > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: The background task {{ $labels.task }} is failing on {{ $labels.instance }}
+          action: See the error in "ottla top" or in the console.
       - alert: OttlaMirrorStopped
         expr: ottla_mirror_failed_partitions > 0
         for: 1m

@@ -25,6 +25,7 @@ const SHOWN_MS = {
   'oauth-keys': UNTIL_RECOVERY,
   'object-deletion': 15 * MINUTE_MS,
   'object-store': 5 * MINUTE_MS,
+  'object-store-lease': UNTIL_RECOVERY,
   replication: MINUTE_MS,
   'share-groups': 15 * MINUTE_MS,
   'uncleanable-log': UNTIL_RECOVERY,

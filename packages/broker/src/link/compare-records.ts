@@ -1,4 +1,5 @@
 /** Compares the logs of both clusters: their start and end offsets, their last batches, and on request all batches. */
+import type { MirrorDescription } from '@ottla/client/admin/mirrors.ts'
 import { listOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { batchBaseOffset, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
@@ -13,8 +14,8 @@ export interface SharedTopic {
   /** False: it was promoted, or created here. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
-  /** Why the copy of a partition has failed, by partition. */
-  readonly failures: ReadonlyMap<number, string>
+  /** The state of each copy, by partition. */
+  readonly copies: ReadonlyMap<number, MirrorDescription>
 }
 
 export interface OffsetRange {
@@ -52,7 +53,9 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
     return []
   }
   for (const log of logs) {
-    const finding = topic.isMirror ? await ofMirror(clusters, log, topic) : await ofWritable(clusters, log)
+    const copy = topic.copies.get(log.partition)
+    const isCopying = topic.isMirror && copy?.state !== 'ending' && copy?.state !== 'ended'
+    const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log)
     if (finding !== null) differences.add(`records:${topic.name}`, finding)
   }
   return logs
@@ -67,13 +70,16 @@ async function rangesOf(client: Client, { name: topic, partitions }: SharedTopic
   return ends.map(({ offset: end }, partition): OffsetRange => ({ start: starts[partition]!.offset, end }))
 }
 
-async function ofMirror(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
+async function ofMirror(
+  clusters: ComparedClusters,
+  log: ComparedLog,
+  copy?: MirrorDescription,
+): Promise<Finding | null> {
   const { theirs, ours } = log
   const place = `${log.topic}-${log.partition}`
-  const failure = topic.failures.get(log.partition)
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
-  if (failure !== undefined) {
-    const reason = `Cannot copy ${place}, which lacks ${lag} records: ${failure}`
+  if (copy?.state === 'failed') {
+    const reason = `Cannot copy ${place}, which lacks ${lag} records: ${copy.error}`
     return { status: 'different', reason, remedy: 'Remove the cause. The link retries where that can help', lag }
   }
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {

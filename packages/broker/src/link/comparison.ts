@@ -3,7 +3,7 @@
  * from its rounds. Whatever the link covers is either equal or in the list of differences; what cannot be read is listed as unknown.
  */
 import { matchesWildcards } from '@ottla/base/wildcards.ts'
-import { type SourceSurvey, surveySource } from '@ottla/client/admin/link-access.ts'
+import { matchesAny, type SourceSurvey, surveySource } from '@ottla/client/admin/link-access.ts'
 import type { LinkComparison } from '@ottla/client/admin/link-verification.ts'
 import { describeMirrors } from '@ottla/client/admin/mirrors.ts'
 import { createTopics, describeConfigs, type TopicDescription } from '@ottla/client/admin.ts'
@@ -69,7 +69,7 @@ export class Comparison {
     const all = [...this.#image().topicsByName.keys()].filter((name) => this.#isMirror(name))
     const mirrors = all.filter((name) => this.#request.topics?.includes(name) ?? true)
     const patterns = this.#request.topics ?? this.#settings.topics
-    const unmatched = mirrors.filter((name) => !patterns.some((pattern) => matchesWildcards(pattern, name)))
+    const unmatched = mirrors.filter((name) => !matchesAny(patterns, name))
     const survey = await surveySource(source, { topics: [...patterns, ...unmatched], groups }, bounds)
     const denied = new Set(survey.denied.map(({ name }) => name))
     for (const { name, ...finding } of [...survey.denied, ...survey.uncertain]) this.#differences.add(name, finding)
@@ -111,13 +111,14 @@ export class Comparison {
   async #compareTopics(topics: readonly TopicDescription[], denied: ReadonlySet<string>): Promise<void> {
     const { own, bounds } = this.#clusters
     const mirrors = await describeMirrors(own, { link: this.#request.link, ...bounds })
-    const failed = Map.groupBy(
-      mirrors.filter(({ state }) => state === 'failed'),
-      ({ topic }) => topic,
-    )
+    const byTopic = Map.groupBy(mirrors, ({ topic }) => topic)
     const compare = async (topic: TopicDescription): Promise<void> => {
       const { name } = topic
       if (topic.error !== null) throw topic.error
+      if (!this.#isMirror(name) && !matchesAny(this.#settings.topics, name)) {
+        const [reason, remedy] = ['The link does not cover this topic', 'Add it: ottla link alter --topics']
+        return this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy })
+      }
       const ours = this.#image().topicsByName.get(name)
       if (ours === undefined) return await this.#explainMissing(topic)
       const isMirror = this.#isMirror(name)
@@ -126,8 +127,8 @@ export class Comparison {
       if (isMirror) await this.#compareSettings(ours).catch((error) => differences.unknown(`settings:${name}`, error))
       if (denied.has(`records:${name}`)) return
       const partitions = Math.min(topic.partitions.length, ours.partitions.length)
-      const failures = new Map(failed.get(name)?.map(({ partition, error }) => [partition, error ?? '']))
-      const shared = { name, partitions, isMirror, isCompacted: isCompactedTopic(ours), failures }
+      const copies = new Map(byTopic.get(name)?.map((copy) => [copy.partition, copy]))
+      const shared = { name, partitions, isMirror, isCompacted: isCompactedTopic(ours), copies }
       this.#logs.push(...(await compareLogs(this.#clusters, shared)))
     }
     await compareEach(this.#clusters, topics, { nameOf: ({ name }) => `topic:${name}`, compare })

@@ -33,21 +33,21 @@ export async function promote(context: CommandContext, link: string, options: Pr
   await mustExist(client, link, context)
   const promotion = { context, client, link, options }
   if (options.now === true) return await promoteNow(promotion)
+  // A wrong name is reported before any wait.
+  if (options.topic !== undefined) await mirrorsToPromote(promotion)
   const accepted = await untilEqual(promotion)
   await print(context, differencesText(accepted))
   const topics = await mirrorsToPromote(promotion)
   // Such a copy would never reach the end of the source.
-  const stuck = new Set(accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(nameOf))
+  const stuck = new Set(
+    accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(({ name }) => name),
+  )
   const isStuck = (topic: string) => stuck.has(`topic:${topic}`) || stuck.has(`records:${topic}`)
   await endCopies(promotion, new Map(topics.map((topic) => [topic, isStuck(topic) ? 'now' : 'caught-up'])))
   const { differences } = await compare(client, link, { topics: options.topic, signal: context.signal })
   const late = unaccepted(differences, options)
   if (late.length === 0) return
   throw new CommandError(`The topics are promoted, but differ from the source now:\n${differencesText(late).trimEnd()}`)
-}
-
-function nameOf({ name }: LinkDifference): string {
-  return name
 }
 
 /** Waits while the link catches up. Returns the notes and the accepted differences. */

@@ -6,6 +6,7 @@
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
+import { LINK_BUGS } from './link-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
 export interface Edit {
@@ -985,5 +986,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CONSUMER_BUGS,
   ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
+  ...LINK_BUGS,
   ...TIERED_BUGS,
 ]

@@ -1,6 +1,8 @@
 /** Reports at the start of a broker what would keep it from using its object store. The broker starts anyway: other topics do not need it. */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { hasFailed } from '@ottla/base/objects/object-store.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { TimedStore } from './timed-store.ts'
 
 export async function probeAtStartup(store: Pick<TimedStore, 'probe' | 'isEnding'>, logger: Logger): Promise<void> {
@@ -11,9 +13,12 @@ export async function probeAtStartup(store: Pick<TimedStore, 'probe' | 'isEnding
     if (hasFailed(error, 'denied')) {
       logger.error(
         'The object store failed its startup check, so tiered and diskless topics will not work. Fix the cause; the broker retries automatically',
-        { error },
+        { ...taskFields('object-store'), error },
       )
     } else
-      logger.warn('Cannot check the object store at startup. The broker retries before its first upload', { error })
+      logger.warn('Cannot check the object store at startup. The broker retries before its first upload', {
+        ...taskFields('object-store'),
+        error,
+      })
   }
 }

@@ -12,9 +12,11 @@
  *
  * A follower may still have references to objects that are gone. It reads the merged segments then (diskless-log.ts).
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { isDiskless } from '../../config.ts'
+import { taskFields } from '../../health/task-health.ts'
 import {
   type DeletedObjects,
   type Ledger,
@@ -207,7 +209,12 @@ export class ObjectSweep {
       .map(({ topicId, index }) => `${topicsById.get(topicId)?.name ?? topicId}-${index}`)
     logger.warn(
       'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors (ottla topic describe)',
-      { partitions: partitions.join(', '), count: waiting.size, waitedMs: Math.round(nowMs - beganMs) },
+      {
+        ...taskFields('object-deletion'),
+        partitions: partitions.join(', '),
+        count: waiting.size,
+        waitedMs: Math.round(nowMs - beganMs),
+      },
     )
   }
 

@@ -1,5 +1,7 @@
 /** Logs the errors of one partition in the object store, at a limited rate, and translates them for readers. */
+
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { taskFields } from '../../health/task-health.ts'
 import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
 import { ManifestError } from '../../log/remote/manifest.ts'
 import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
@@ -77,7 +79,7 @@ export class RemoteErrors {
     const nowMs = clock.monotonicMs()
     if (store.isEnding || nowMs - this.#loggedMs[level] < LOG_INTERVAL_MS) return
     this.#loggedMs[level] = nowMs
-    logger[level](message, { ...placeOf(this.#partition), ...fields })
+    logger[level](message, { ...taskFields('object-store'), ...placeOf(this.#partition), ...fields })
   }
 }
 

@@ -192,7 +192,10 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     } catch (error) {
       if (this.#isOver || clock.monotonicMs() - this.#leaseWarnedMs < LEASE_WARNING_INTERVAL_MS) return
       this.#leaseWarnedMs = clock.monotonicMs()
-      logger.warn('Cannot renew the lease on the object store: retrying. If this lasts, check the store', { error })
+      logger.warn('Cannot renew the lease on the object store: retrying. If this lasts, check the store', {
+        ...taskFields('object-store'),
+        error,
+      })
     }
   }
 

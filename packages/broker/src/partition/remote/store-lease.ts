@@ -9,10 +9,12 @@
  * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
  * - A process that was never a member, and has seen the lease renewed without it, belongs to a copy. It never acquires the lease.
  */
+
 import { createHash } from 'node:crypto'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../probes/probes.ts'
@@ -167,7 +169,8 @@ export class StoreLease {
     if (state === 'held') {
       this.#wasHeld = true
       this.#renewalsByOthers = 0
-      if (before !== 'unknown') logger.info('Acquired the lease on the object store', fields)
+      if (before !== 'unknown')
+        logger.info('Acquired the lease on the object store', { ...taskFields('object-store-lease'), ...fields })
     } else if (state === 'waiting') {
       const message = 'Uploads and deletions wait until this broker has the lease on the object store'
       logger.info(message, { ...fields, waitMsMax: this.#seen!.durationMs })
@@ -175,7 +178,7 @@ export class StoreLease {
       probes?.reach('remote.lease-in-use')
       logger.error(
         `${IN_USE}: this broker uploads and deletes nothing, and rejects records of diskless topics. If this cluster is a copy, give it a copy of the bucket. If it is to replace the other cluster, stop that one, and restart this one`,
-        fields,
+        { ...taskFields('object-store-lease'), ...fields },
       )
     }
   }

@@ -5,10 +5,12 @@
  * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite
  * its successor's descriptor.
  */
+
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { type BrokerConfig, isTieringWanted, TopicConfig } from '../../config.ts'
+import { taskFields } from '../../health/task-health.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
 import {
   DESCRIPTOR_NAME,
@@ -82,7 +84,7 @@ export class TopicCatalog {
       if (store.isEnding) return
       logger.warn(
         'Cannot write the names and settings of tiered topics to the object store, so disaster recovery would use outdated ones. Check the object store; the controller retries automatically',
-        { error },
+        { ...taskFields('object-store'), error },
       )
     }
   }

@@ -1,0 +1,49 @@
+/** Planted bugs of links to other clusters. See bugs.ts. */
+import type { PlantedBug } from './bugs.ts'
+
+const PROMOTION = 'packages/simulator/src/link-promotion.test.ts'
+
+export const LINK_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'hidden-topic-is-absent',
+    focus: PROMOTION,
+    what: 'A topic that the user of a link may not describe is taken not to exist',
+    edits: [{ file: 'client/src/admin/link-access.ts', from: '[...hidden, ...probes(', to: '[...probes(' }],
+  },
+  {
+    name: 'unknown-is-equal',
+    focus: PROMOTION,
+    what: 'A promotion ignores what the comparison could not read',
+    edits: [
+      {
+        file: 'cli/src/commands/link-differences.ts',
+        from: "return status !== 'note' &&",
+        to: "return status !== 'note' && status !== 'unknown' &&",
+      },
+    ],
+  },
+  {
+    name: 'mirror-starts-at-batch-boundary',
+    focus: PROMOTION,
+    what: 'A link fills the gap up to the start offset of the source, which may be inside a batch',
+    edits: [
+      {
+        file: 'broker/src/link/link-reader.ts',
+        from: 'if (beginning < end || this.#appendAll(',
+        to: 'if (this.#appendAll(',
+      },
+    ],
+  },
+  {
+    name: 'mirrored-offsets-never-rewind',
+    focus: PROMOTION,
+    what: 'The offset of a group does not follow a reset in the source',
+    edits: [
+      {
+        file: 'broker/src/link/mirrored-offsets.ts',
+        from: '(present > row.offset && committed.has(',
+        to: '(false && committed.has(',
+      },
+    ],
+  },
+]
