@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { selfSigned } from '@ottla/base/network/tls/certificates.fixture.ts'
 import { isChanged, linkLogin, linkSettings, OwnGroups } from './link-settings.ts'
 
 const noFile = (path: string): never => assert.fail(`reads ${path}`)
@@ -19,6 +20,18 @@ test('a link without further settings copies the offsets of all groups', () => {
     quotas: false,
     intervalMs: 5000,
   })
+})
+
+test('the certificates of a link are PEM without further settings', () => {
+  const { chain, key } = selfSigned('source')
+  const values = new Map([
+    ['security.protocol', 'SSL'],
+    ['ssl.truststore.certificates', chain],
+    ['ssl.keystore.certificate.chain', chain],
+    ['ssl.keystore.key', key],
+  ])
+  const { tls } = linkLogin(values, noFile)
+  assert.ok(tls?.trusted && tls.identity)
 })
 
 test('the login of a link has the form of Kafka’s clients, and no error shows the password', () => {

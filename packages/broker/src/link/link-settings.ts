@@ -72,7 +72,9 @@ export function linkSettings(values: Values): LinkSettings {
 /** Throws TlsSettingsError, or an Error that says which setting is missing. No message has a part of a password. */
 export function linkLogin(values: Values, readFile: (path: string) => Buffer): LinkLogin {
   const protocol = values.get('security.protocol') ?? 'PLAINTEXT'
-  const tls = protocol.endsWith('SSL') ? clientTls({ setting: (name) => values.get(name) ?? null, readFile }) : null
+  // A link has its certificates as PEM text, and the default type of Kafka's clients is JKS.
+  const setting = (name: string) => values.get(name) ?? (name.endsWith('store.type') ? 'PEM' : null)
+  const tls = protocol.endsWith('SSL') ? clientTls({ setting, readFile }) : null
   return { tls, sasl: protocol.startsWith('SASL') ? saslOf(values) : null }
 }
 

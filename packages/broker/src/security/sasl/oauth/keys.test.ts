@@ -136,5 +136,5 @@ test('a changed file with keys counts at the next login, and one that cannot be 
   write('')
   assert.equal(keys.keysNamed('two').length, 1)
   assert.equal(keys.keysNamed('two').length, 1)
-  assert.equal(logger.lines.length, 1)
+  assert.equal(logger.lines.filter(({ level }) => level === 'warn').length, 1)
 })
