@@ -24,7 +24,12 @@ export class CallScope {
 
 /** A value that follows the code through awaits and timers. For hot paths: it costs a fifth of a CallScope, and has no end. */
 export class AsyncValue<Value> {
-  readonly #storage = new AsyncLocalStorage<Value>()
+  readonly #storage = new AsyncLocalStorage<Value | null>()
+
+  constructor() {
+    // Node 22 tracks promises from the first use on. In an untracked one, `enter` would set the value for unrelated code.
+    this.#storage.run(null, () => {})
+  }
 
   /** Sets the value for the rest of the current synchronous run, and for all that it starts. */
   enter(value: Value): void {
@@ -32,6 +37,6 @@ export class AsyncValue<Value> {
   }
 
   get value(): Value | undefined {
-    return this.#storage.getStore()
+    return this.#storage.getStore() ?? undefined
   }
 }

@@ -21,6 +21,7 @@ export class UsageError extends RangeError {
 /** The connection was lost or closed before the response came. The broker may have carried out the request. */
 export class ConnectionClosedError extends Error {
   override name = 'ConnectionClosedError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
@@ -30,42 +31,49 @@ export class ConnectionClosedError extends Error {
  */
 export class AuthenticationError extends Error {
   override name = 'AuthenticationError'
+  /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 }
 
 /** No response came in time. The broker may have carried out the request. */
 export class RequestTimeoutError extends Error {
   override name = 'RequestTimeoutError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
 /** The broker and this client support no common version of the API, or none that can express the request. */
 export class UnsupportedVersionError extends Error {
   override name = 'UnsupportedVersionError'
+  /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 }
 
 /** The other side does not speak the Kafka protocol, or has answered without a request. The connection was closed. */
 export class BrokenProtocolError extends Error {
   override name = 'BrokenProtocolError'
+  /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 }
 
 /** None of the known addresses answered. `cause` is the last error. */
 export class BrokersUnreachableError extends Error {
   override name = 'BrokersUnreachableError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
 /** Too many requests or sends wait already. The message names the maximum. Await some of them first. */
 export class OverloadError extends Error {
   override name = 'OverloadError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
 /** The record fits into no batch of the configured size. */
 export class RecordTooLargeError extends Error {
   override name = 'RecordTooLargeError'
+  /** Always `record`. */
   readonly blame?: Blame = 'record'
 }
 
@@ -75,6 +83,7 @@ export class RecordTooLargeError extends Error {
  */
 export class DeliveryTimeoutError extends Error {
   override name = 'DeliveryTimeoutError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
@@ -86,18 +95,21 @@ export class DeliveryTimeoutError extends Error {
  */
 export class ProducerFencedError extends Error {
   override name = 'ProducerFencedError'
+  /** Always `fatal`. */
   readonly blame?: Blame = 'fatal'
 }
 
 /** A member took longer than processingTimeoutMs before it asked for more records, and has left its group. */
 export class ProcessingTimeoutError extends Error {
   override name = 'ProcessingTimeoutError'
+  /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
 /** The client, producer or consumer was disposed during the call. */
 export class DisposedError extends Error {
   override name = 'DisposedError'
+  /** Always `fatal`. */
   readonly blame?: Blame = 'fatal'
 
   constructor(what: string) {
@@ -116,6 +128,7 @@ export class DisposedError extends Error {
  */
 export class SchemaRegistryError extends Error {
   override name = 'SchemaRegistryError'
+  /** Always `environment`. */
   readonly blame?: Blame = 'environment'
   readonly code: 'away' | 'failing' | 'refused' | 'unknown' | 'incompatible' | 'invalid'
 

@@ -38,8 +38,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
    */
   readonly processingTimeoutMs?: number
   /**
-   * Where to begin if the group has no offset, or if the log does not have it. `end` when left out, as in Kafka.
-   * Partitions that are added after the member began to join are read from their beginning.
+   * Where to begin if the group has no offset, or if the log does not have it. `end` when left out, as in Kafka. That is
+   * the end at the moment of `join`. Partitions that are added later are read from their beginning.
    */
   readonly from?: 'beginning' | 'end' | 'error'
   /**

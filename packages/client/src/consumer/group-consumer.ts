@@ -332,7 +332,7 @@ export class GroupConsumer {
     const handlers = new Handlers({
       host: member,
       isKeyed,
-      callers: deliveries.callers,
+      deliveries,
       retries,
       isAutoCommitted: this.#joining.options.autoCommit !== false,
       turn: () => this.#share.next(),

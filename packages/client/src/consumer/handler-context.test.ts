@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
 import { settled } from '../fake-broker.ts'
 import { Producer } from '../producer/producer.ts'
 import { serveTransactions } from '../producer/transaction-world.ts'
@@ -11,14 +13,14 @@ import { classicWorld, END, nextWorld, places } from './group-world.ts'
 const FAILURE = new Error('the database is unavailable')
 const BACKOFF = { firstMs: 10, maxMs: 10 }
 
-async function transactional() {
+async function transactional(options: { groupInstanceId?: string } = {}) {
   const it = await classicWorld()
   const { id } = serveTransactions(it, 2)
   // A connection learns the broker's APIs when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
   const producer = new Producer(it.client, { transactionalId: 'copy' })
-  return { ...it, id, producer, consumer: await it.join({ autoCommit: false }) }
+  return { ...it, id, producer, consumer: await it.join({ ...options, autoCommit: false }) }
 }
 
 for (const concurrency of [1, 3, { keys: 3 }]) {
@@ -142,4 +144,39 @@ test('a commit leaves out an offset that an open transaction contains', async ()
   await settled(time, consumer.commit(), 100)
   assert.equal(committed.get(0), undefined)
   await settled(time, Promise.all([consumer.leave(), reading]), 2000)
+})
+
+test('a transaction whose loop was ended by leave commits no output without its offsets', async () => {
+  const { consumer, producer, time, id } = await transactional({ groupInstanceId: 'one' })
+  const copying = producer.transaction(async (transaction) => {
+    for await (const { value } of consumer.records()) void transaction.send('t', { partition: 1, value })
+    await transaction.sendOffsets(consumer)
+  })
+  const refused = assert.rejects(copying, { error: 'ILLEGAL_GENERATION' })
+  await time.run(1000)
+  await settled(time, Promise.all([consumer.leave(), refused]), 2000)
+  assert.deepEqual(id.committed, [])
+})
+
+test('a first commit late in a long run skips no record in progress, and later ones include that of their handler', async () => {
+  const it = await classicWorld()
+  const builder = new BatchBuilder()
+  for (let count = 0; count < 10_010; count++) builder.append({ timestampMs: 1, key: null, value: null })
+  const records = Buffer.from(builder.build())
+  it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+    await it.time.sleep(maxWaitMs)
+    const row = { partitionIndex: 0, errorCode: 0, highWatermark: 10_010, abortedTransactions: null, records }
+    return { responses: [{ topicId: topics[0]!.topicId, partitions: [row] }] }
+  })
+  it.script.assigned = places(0)
+  const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
+  it.happened()
+  const reading = consumer.forEach(async ({ offset }) => {
+    if (offset === 10_003) void it.time.sleep(10).then(async () => await consumer.commit())
+    if (offset >= 10_005) await it.time.sleep(20)
+    if (offset === 10_007) await consumer.commit()
+  })
+  await it.time.run(1000)
+  assert.deepEqual(it.happened(), ['commit 0@10005 as 1', 'commit 0@10008 as 1'])
+  await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
 })

@@ -43,6 +43,7 @@ export interface FetchedPart {
 
 /** The broker has sent something that is not a batch, or whose checksum is wrong. */
 export class CorruptBatchError extends Error {
+  /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 
   constructor(where: string, reason: string, advice = "the broker's log or the network is damaged") {

@@ -44,10 +44,10 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/handlers.ts`,
-        from: 'const isShared: boolean = this.#sharesContext && caller !== null',
+        from: 'const isShared: boolean = this.#mayShareContext() && caller !== null',
         to: 'const isShared: boolean = caller !== null',
       },
-      { file: `${GROUP}/handlers.ts`, from: 'caller.isExclusive = !isShared', to: '' },
+      { file: `${GROUP}/handlers.ts`, from: 'caller.isExact = !isShared', to: '' },
     ],
   },
   {

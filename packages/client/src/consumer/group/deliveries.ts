@@ -18,8 +18,8 @@ import { Work } from './processing-timeout.ts'
 export interface Caller {
   /** Null after the call. */
   call: HandlerCall | null
-  /** False if timers or promises of earlier calls have this context too. */
-  isExclusive: boolean
+  /** False while timers or promises of earlier calls may run in this context too. */
+  isExact: boolean
 }
 
 /** A call of `forEach` or `forEachBatch`, or a loop over records or batches. */
@@ -49,6 +49,8 @@ export class Deliveries {
   /** The partition of a batch that a loop did not finish. */
   #left: OwnedPartition | null = null
   readonly callers = new AsyncValue<Caller>()
+  /** The application has called `consumer.commit()`, whose result depends on its caller. */
+  needsCallers = false
   #reader: Reader = NO_READER
 
   constructor(parts: { fetcher: Fetcher; partitions: OwnedPartitions; timers: Timers }) {
@@ -101,7 +103,7 @@ export class Deliveries {
   /** The running handler call to which the caller belongs, or null. */
   get callOfCaller(): HandlerCall | null {
     const caller = this.callers.value
-    return caller?.isExclusive === true && caller.call?.isRunning === true ? caller.call : null
+    return caller?.isExact === true && caller.call?.isRunning === true ? caller.call : null
   }
 
   /** Deliveries end after the records in progress. */

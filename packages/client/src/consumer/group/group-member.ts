@@ -157,6 +157,7 @@ export class GroupMember implements CallHost {
   /** Commits these offsets, or those of everything that is processed or that a loop has received, and of the caller's own record. */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) return await this.#commitOrDoubt(offsets, 'given')
+    this.deliveries.needsCallers = true
     const call = this.deliveries.callOfCaller
     if (call?.isKeyed === false) call.markProcessed()
     for (const { progress } of this.partitions.all) progress.confirmHanded()

@@ -5,10 +5,13 @@ import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
 import type { Retries } from './retries.ts'
 
+/** So many calls have an async context of their own in any case. Most applications that call `consumer.commit()` have done so by then. */
+const EXCLUSIVE_CALLS_MIN = 10_000
+
 export type Handler<Item> = (item: Item, context: HandlerContext) => unknown
 
 export interface HandlersOptions extends CallSettings {
-  readonly callers: Deliveries['callers']
+  readonly deliveries: Deliveries
   readonly retries: Retries
   /** Whether the consumer commits by itself. */
   readonly isAutoCommitted: boolean
@@ -18,15 +21,10 @@ export interface HandlersOptions extends CallSettings {
 
 export class Handlers {
   readonly options: HandlersOptions
-  /**
-   * An async context costs half as much as a small record, so synchronous calls share one. The first call that returns a promise ends this.
-   * After its first await `consumer.commit()` leaves its record to the next automatic commit.
-   */
-  #sharesContext: boolean
+  #exclusiveCallsLeft = EXCLUSIVE_CALLS_MIN
 
   constructor(options: HandlersOptions) {
     this.options = options
-    this.#sharesContext = options.isAutoCommitted
   }
 
   /** Calls the handler for each record. Rejects with an error that ends `forEach`. */
@@ -36,15 +34,15 @@ export class Handlers {
     for (let record = delivery.read(); record !== null; record = delivery.read()) {
       if (delivery.progress.isProcessedAhead(record.offset)) continue
       const call = this.newCall(delivery, record.offset)
-      const isShared: boolean = this.#sharesContext && caller !== null
+      const isShared: boolean = this.#mayShareContext() && caller !== null
       if (caller === null || !isShared) caller = this.enter(call)
       caller.call = call
+      caller.isExact = true
       try {
         const waiting = handler(record, call)
         // Awaiting nothing would cost as much as the record.
         if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') {
-          this.#sharesContext = false
-          caller.isExclusive = !isShared
+          caller.isExact = !isShared
           await waiting
         }
         call.end()
@@ -90,8 +88,19 @@ export class Handlers {
 
   /** The code that runs from here on belongs to the call. */
   enter(call: HandlerCall): Caller {
-    const caller = { call, isExclusive: true }
-    this.options.callers.enter(caller)
+    const caller = { call, isExact: true }
+    this.options.deliveries.callers.enter(caller)
     return caller
+  }
+
+  /**
+   * An async context costs as much as a small record. So the calls of a batch share one while the application only commits automatically.
+   * If it then calls `consumer.commit()` after all, that one call leaves the record in progress to the next automatic commit.
+   */
+  #mayShareContext(): boolean {
+    const { isAutoCommitted, deliveries } = this.options
+    if (this.#exclusiveCallsLeft === 0) return isAutoCommitted && !deliveries.needsCallers
+    this.#exclusiveCallsLeft--
+    return false
   }
 }

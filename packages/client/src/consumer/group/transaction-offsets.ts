@@ -102,7 +102,8 @@ export class TransactionOffsets {
       // Chosen each time: another member may have a partition by now, and may have committed later offsets.
       const chosen = choose({ hasAllTopics })
       const { memberId, epoch: generation, groupInstanceId } = identity()
-      if (generation <= 0) throw this.#lost(null)
+      // A static member keeps its generation when it leaves.
+      if (generation <= 0 || signal.aborted) throw this.#lost(null)
       const offsets = given ?? chosen.filter((offset) => offset !== null)
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
