@@ -224,7 +224,7 @@ test('a partition that blocks the round is named in the log and counted', async 
   await w.sweep.run()
   assert.deepEqual(
     w.logger.lines.map(({ fields }) => fields),
-    [{ partitions: 'd-1', count: 1, waitedMs: ROUND_MS_MAX }],
+    [{ partitions: 'd-1', count: 1, task: 'object-deletion', waitedMs: ROUND_MS_MAX }],
   )
   assert.equal(w.sweep.stats.blockingPartitions, 1)
   w.starts[1] = 5
