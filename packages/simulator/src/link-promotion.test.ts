@@ -18,7 +18,7 @@ import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/re
 
 const TOPICS = ['t-a', 't-b', 't-c']
 const GROUPS = ['g-a', 'g-b']
-const CHANGES_MAX = 25
+const CHANGES_MAX = 16
 const OF_LINK = { patternType: 'literal', principal: 'User:link', host: '*' } as const
 const CLUSTER = { resourceType: 'cluster', resourceName: 'kafka-cluster' } as const
 
@@ -59,13 +59,14 @@ class Migration {
     const { there, time } = clusters
     await time.until(admin.createAcls(there, PERMISSIONS))
     await time.until(admin.createTopics(there, [{ name: 't-a', partitions: 2 }]))
-    const [before, after] = [this.#random.below(CHANGES_MAX / 2), this.#random.below(CHANGES_MAX)]
+    const [before, after] = [this.#random.below(CHANGES_MAX / 2), 1 + this.#random.below(CHANGES_MAX)]
     for (let i = 0; i < before; i++) await time.until(this.#change(false))
     await clusters.link('t-*', { ...SECURED_LOGIN, acls: 'true', quotas: 'true' })
-    const mayObstruct = this.#random.below(3) > 0
+    // At most one obstacle: a second one would fail the command whether the first is noticed or not.
+    const obstacleAt = this.#random.below(3) > 0 ? this.#random.below(after) : -1
     for (let i = 0; i < after; i++) {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))
-      await time.until(this.#change(mayObstruct))
+      await time.until(this.#change(i === obstacleAt))
     }
     const { code, text } = await this.#ottla('link', 'promote', 'old')
     const context = `${text}\nafter ${this.#history.join(', ')}`
@@ -82,10 +83,9 @@ class Migration {
     return items[this.#random.below(items.length)]!
   }
 
-  async #change(mayObstruct: boolean): Promise<void> {
+  async #change(isObstacle: boolean): Promise<void> {
     const topics = await admin.listTopics(this.#clusters.there)
     const topic = this.#pick(topics.filter(({ isInternal }) => !isInternal))
-    const isObstacle = mayObstruct && this.#random.below(6) === 0
     const [name, change] = this.#pick(Object.entries(isObstacle ? this.#obstacles(topic) : this.#changes(topic)))
     this.#isObstructed ||= isObstacle
     this.#history.push(`${name} ${topic.name}`)
@@ -111,7 +111,12 @@ class Migration {
       produce,
       'produce more': produce,
       commit,
-      'commit again': commit,
+      rewind: async () => {
+        await produce()
+        await admin.resetGroupOffsets(there, 'g-b', { topics: [topic], to: 'end' })
+        await this.#clusters.time.sleep(2000)
+        await admin.resetGroupOffsets(there, 'g-b', { topics: [topic], to: 'beginning' })
+      },
       transact: () => this.#transact(place),
       trim: async () => await admin.deleteRecords(there, [{ ...place, beforeOffset: await someOffset() }]),
       create: () => admin.createTopics(there, [{ name: this.#pick(TOPICS) }]),
@@ -137,7 +142,7 @@ class Migration {
     const offsets = [{ topic: topic.name, partition: 0, offset: 1000 }]
     const steps: Record<string, (() => Promise<unknown>)[]> = {
       'hide a new topic': [
-        () => deny({ resourceType: 'topic', resourceName: 't-h', operation: ofTopic }),
+        () => deny({ resourceType: 'topic', resourceName: 't-h', operation: 'all' }),
         () => addTopic('t-h'),
       ],
       'deny a topic': [() => deny({ resourceType: 'topic', resourceName: topic.name, operation: ofTopic }), produce!],

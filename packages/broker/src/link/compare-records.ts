@@ -58,7 +58,18 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
     const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log)
     if (finding !== null) differences.add(`records:${topic.name}`, finding)
   }
+  if (topic.isMirror) await noteOpenTransactions(clusters, logs)
   return logs
+}
+
+async function noteOpenTransactions({ own, bounds, differences }: ComparedClusters, logs: readonly ComparedLog[]) {
+  const queries = logs.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
+  const stable = await listOffsets(own, queries, { ...bounds, isolation: 'read_committed' })
+  for (const { topic, partition } of logs.filter(({ ours }, i) => stable[i]!.offset < ours.end)) {
+    const reason = `${topic}-${partition} has an open transaction, which a promotion aborts here`
+    const remedy = 'Make sure that its producer has stopped and does not commit it in the source'
+    differences.add(`records:${topic}`, { status: 'note', reason, remedy })
+  }
 }
 
 async function rangesOf(client: Client, { name: topic, partitions }: SharedTopic, bounds: Bounds) {

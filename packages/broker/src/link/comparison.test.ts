@@ -1,6 +1,7 @@
 /** What a link copies from unusual sources, and what the comparison with the source reports. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
 import { verifyLink } from '@ottla/client/admin/link-verification.ts'
 import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
 import { alterGroupOffsets, createTopics, deleteRecords, deleteTopics, listGroupOffsets } from '@ottla/client/admin.ts'
@@ -154,6 +155,22 @@ test('a topic that was created here is a difference and a failure of the link, u
   await clusters.until(deleteTopics(here, ['orders']))
   await time.run(3000)
   assert.deepEqual([await differences(clusters), await failing()], [[], []])
+})
+
+test('an open transaction is reported, and prevents no promotion', async () => {
+  await using clusters = await withOrders([])
+  const producer = new Producer(clusters.there, { transactionalId: 'slow' })
+  const ending = deferred<void>()
+  const transacting = producer.transaction(async (transaction) => {
+    await transaction.send('orders', { value: 'a' })
+    await ending.promise
+  })
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  assert.deepEqual(await differences(clusters), ['records:orders note'])
+  ending.resolve()
+  await clusters.until(transacting)
+  await clusters.until(producer[Symbol.asyncDispose]())
 })
 
 test('a source that is unavailable is unknown, not equal', async () => {
