@@ -513,7 +513,7 @@ describe('the console', available, () => {
     const titles = (await page.getByRole('columnheader').allTextContents()).map((text) => text.trim())
     const cells = await row.getByRole('cell').allTextContents()
     const shown = ['Locked', 'Waiting', 'Delayed', 'Given up'].map((title) => cells[titles.indexOf(title)])
-    assert.deepEqual(shown, ['7', '0', '0', '2'])
+    assert.deepEqual(shown, ['1', '0', '0', '2'])
     await page.context().close()
   })
 

@@ -72,7 +72,7 @@ test('a program decides on each record, and what it has not settled goes to the 
   assert.equal(three.length, 3)
   await using last = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   for await (const { value, deliveryCount } of last.records()) {
-    assert.deepEqual([three.some((one) => one.startsWith(`${value}`)), deliveryCount], [false, 3])
+    assert.deepEqual([three.some((one) => one.startsWith(`${value}`)), deliveryCount], [false, 2])
     break
   }
 })
@@ -108,4 +108,35 @@ test('a group that cannot be joined ends the calls that read', async () => {
     worker.forEach(() => {}),
     /Cannot join share group "workers": .*GROUP_ID_NOT_FOUND/,
   )
+})
+
+test('a failed job comes back after its backoff, and its handler is free meanwhile', async () => {
+  await using queue = await world(['a', 'b'])
+  await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
+  const [counts, stop]: [number[], AbortController] = [[], new AbortController()]
+  const handler = ({ deliveryCount }: { deliveryCount: number }): void => {
+    if (counts.push(deliveryCount) === 1) throw new Error('not now')
+    if (deliveryCount === 2) stop.abort()
+  }
+  await assert.rejects(worker.forEach(handler, { signal: stop.signal }), { name: 'AbortError' })
+  assert.deepEqual(counts, [1, 1, 2])
+})
+
+test('the lag of a share group leaves out the finished jobs after a delayed one', async () => {
+  await using queue = await world([])
+  const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]
+  // The group has a share setting and no member yet.
+  await admin.alterGroupOffsets('workers', { offsets: [{ topic: 'jobs', partition: 0, offset: 0 }] })
+  const headers = [{ key: 'ottla-deliver-at', value: `${Date.now() + 3_600_000}.5` }]
+  await producer.send('jobs', { value: 'later', partition: 0, headers })
+  await producer.send('jobs', { value: 'now', partition: 0 })
+  await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
+  for await (const record of worker.records()) {
+    assert.equal(String(record.value), 'now')
+    record.accept()
+    break
+  }
+  await worker.commit()
+  const [first] = await admin.listGroupOffsets('workers')
+  assert.deepEqual([first!.offset, first!.endOffset, first!.lag], [0, 2, 1])
 })

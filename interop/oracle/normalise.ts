@@ -136,6 +136,9 @@ const RULES: Readonly<Record<string, Rule>> = {
 const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   cleanOffset: [-1],
   compactedOffset: [-1],
+  deliveryCountLimit: [-1],
+  dueIndex: [null],
+  finished: [null],
   hasNextBegun: [false, true],
   isExtensible: [false, true],
   recoveredEpoch: [-1],

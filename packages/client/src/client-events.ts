@@ -40,8 +40,14 @@ export type ClientFacts =
   | { readonly type: 'revoked'; readonly group: string; readonly partitions: readonly GroupPartition[] }
   /** Other members may read these partitions already. */
   | { readonly type: 'lost'; readonly group: string; readonly partitions: readonly GroupPartition[] }
-  | { readonly type: 'commit-failed'; readonly group: string; readonly error: Error }
-  /** The handler of a share consumer has thrown, and its record was released. */
+  | {
+      readonly type: 'commit-failed'
+      readonly group: string
+      readonly error: Error
+      /** Of a share consumer: the records that the group may deliver again. */
+      readonly records?: readonly (GroupPartition & { readonly offset: number })[]
+    }
+  /** The handler of a share consumer has thrown, and its record is released after the backoff. */
   | {
       readonly type: 'record-released'
       readonly group: string
@@ -177,8 +183,12 @@ function messageOf(facts: ClientFacts): string {
       return `Group "${facts.group}": this member gives up ${listOf(facts.partitions)}`
     case 'lost':
       return `Group "${facts.group}": this member has lost ${listOf(facts.partitions)}; others may read the same records`
-    case 'commit-failed':
-      return `Group "${facts.group}": offsets were not committed: ${facts.error.message}`
+    case 'commit-failed': {
+      const { group, error, records: [first, ...more] = [] } = facts
+      if (first === undefined) return `Group "${group}": offsets were not committed: ${error.message}`
+      const others = more.length === 0 ? '' : ` and ${more.length} more`
+      return `Group "${group}": "${first.topic}-${first.partition}" offset ${first.offset}${others} may be delivered again: ${error.message}`
+    }
     case 'record-released': {
       const { group, topic, partition, offset, error } = facts
       return `Group "${group}": the handler of "${topic}-${partition}" offset ${offset} has failed, and the record is released: ${error.message}`

@@ -79,7 +79,7 @@ const FETCH: Names<FetchOptions> = {
 }
 
 const SHARE: Names<ShareConsumerOptions> = { group: true, topics: true, recordsMax: true }
-const SHARE_FOR_EACH: Names<ShareForEachOptions> = { signal: true, concurrency: true }
+const SHARE_FOR_EACH: Names<ShareForEachOptions> = { signal: true, concurrency: true, backoffMs: true }
 
 const ASSIGNED: Names<AssignedConsumerOptions> = { ...FETCH, assignments: true, addedPartitionsOf: true }
 

@@ -15,7 +15,7 @@ const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
   if (delivery === null) return ''
   const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters
-  const { rangeRecords, fetchedShare, readShare } = delivery.counters
+  const { rangeRecords, fetchedShare, readShare, deletedUnfinished, stalls } = delivery.counters
   return [
     gauge('ottla_share_sessions', 'ShareSessionsCount', delivery.sessions.count),
     gauge('ottla_share_records', 'InFlightMessageCount, by state', recordsOf(delivery, byPartition)),
@@ -26,6 +26,16 @@ export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolea
       Object.entries(acknowledged).map(([type, count]) => [{ type }, count]),
     ),
     counter('ottla_share_lock_timeouts_total', 'AcquisitionLockTimeoutPerSec', lockTimeouts),
+    counter(
+      'ottla_share_deleted_records_total',
+      'Records that were deleted before they were finished',
+      deletedUnfinished,
+    ),
+    counter(
+      'ottla_share_stalls_total',
+      'Times that a partition reached the bound on scattered unfinished records',
+      stalls,
+    ),
     counter(
       'ottla_share_dead_letters_total',
       'DeadLetterQueueRecordCount, and records that could not be written',

@@ -343,6 +343,7 @@ test('a record that is given up is written to the topic for dead letters, before
   await a.fetch()
   await a.fetch({}, [[0, 4, GAP, REJECT, RELEASE, ACCEPT, REJECT]])
   assert.equal(await a.acknowledge([2, 2, RELEASE]), 'NONE')
+  await world.time.run(1_000)
   const batches = await readBatches(world.letters!.partition.log)
   const letters = batches.flatMap((batch) => readRecords(batch))
   assert.deepEqual(
@@ -356,15 +357,18 @@ test('a record that is given up is written to the topic for dead letters, before
   assert.equal(world.states.of(ID)!.startOffset, 5)
 })
 
-test('a record is given up also where its dead letter cannot be written, and the log says so', async () => {
+test('a record stays unfinished while its dead letter cannot be written, and the log says so', async () => {
   const world = await ShareWorld.open({ group: { ...EARLIEST.group, 'errors.deadletterqueue.topic.name': 'dlq.t' } })
-  await world.addLetters({})
   await world.produce({ count: 1 })
   const a = world.consumer('a')
   await a.fetch()
   assert.equal(await a.acknowledge([0, 0, REJECT]), 'NONE')
-  assert.equal(world.states.of(ID)!.startOffset, 1)
-  assert.match(world.fixture.parts.logger.lines.at(-1)!.message, /Cannot write dead letters to "dlq.t"/)
+  await world.time.run(60_000)
+  assert.deepEqual([world.states.of(ID)!.startOffset, (await a.fetch()).acquired], [0, []])
+  assert.match(world.fixture.parts.logger.lines.at(-1)!.message, /Cannot write dead letters/)
+  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await world.time.run(3_000)
+  assert.deepEqual([world.states.of(ID)!.startOffset, world.letters!.partition.logEndOffset], [1, 1])
 })
 
 test('a dead letter that is too large for its topic comes by itself, or without the value, or if that cannot be read', async () => {
@@ -387,6 +391,7 @@ test('a dead letter that is too large for its topic comes by itself, or without 
     [4, 4],
   ] as const)
     await a.acknowledge([first, last, REJECT])
+  await world.time.run(1_000)
   const letters = (await readBatches(world.letters!.partition.log)).flatMap((batch) => readRecords(batch))
   assert.deepEqual(
     letters.map(({ value, headers }) => [String(headers[2]!.value), value?.length ?? null]),

@@ -87,8 +87,9 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     const empty = epoch === 0 ? targets.found.filter((target) => !fetched.some(({ from }) => from === target)) : []
     const emptyRows = empty.map(({ id }) => ({ topicId: id.topicId, row: emptyRow(id.partition, null) }))
     const rows = withAcknowledgements([...targets.failed, ...fetched.map(fetchedRow), ...emptyRows], results)
-    const acquisitionLockTimeoutMs = shareDelivery.settings(groupId).lockMs
-    return { errorCode: 0, acquisitionLockTimeoutMs, ...replyOf(parts, context, rows) }
+    const { lockMs: acquisitionLockTimeoutMs, deliveriesMax } = shareDelivery.settings(groupId)
+    const deliveryCountLimit = request.wantsDeliveryCountLimit ? deliveriesMax : -1
+    return { errorCode: 0, acquisitionLockTimeoutMs, deliveryCountLimit, ...replyOf(parts, context, rows) }
   }
   context.releaseAfterSend(operation.release)
   return respond()

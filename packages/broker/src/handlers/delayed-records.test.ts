@@ -54,7 +54,7 @@ test('a released record that compaction removes holds back none behind delayed o
 test('a header that names no time delays nothing', async () => {
   const world = await ShareWorld.open({ group: GROUP })
   const nowMs = world.time.wallMs()
-  const wrong = ['', 'soon', '-5', '1e15', `${nowMs + 5000}.5`, `${(nowMs + 5000) * 1000}`, `${2 ** 70}`]
+  const wrong = ['', 'soon', '-5', '1e15', `${nowMs + 5000},5`, `${(nowMs + 5000) * 1000}`, `${2 ** 70}`]
   await world.produce(batchOf([...wrong, null]), batchOf([` ${nowMs + 5000}\n`]))
   assert.deepEqual((await world.consumer('a').fetch()).acquired, ['0-7 x1'])
 })

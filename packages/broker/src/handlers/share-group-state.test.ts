@@ -51,7 +51,14 @@ test('a state is initialized, written, read and deleted, also by the broker that
   assert.deepEqual(await ask(client, { api: WriteShareGroupState, topicId }, change), both({}))
   await using later = await world.restart()
   const next = await later.connect()
-  const stored = { stateEpoch: 3, startOffset: 9, writerEpoch: 0, stateBatches: [BATCH] }
+  const stored = {
+    stateEpoch: 3,
+    startOffset: 9,
+    writerEpoch: 0,
+    dueIndex: null,
+    finished: null,
+    stateBatches: [BATCH],
+  }
   assert.deepEqual(await ask(next, { api: ReadShareGroupState, topicId }, { leaderEpoch: 5 }), both(stored))
   const summary = { stateEpoch: 3, leaderEpoch: 5, startOffset: 9, deliveryCompleteCount: 3 }
   assert.deepEqual(await ask(next, { api: ReadShareGroupStateSummary, topicId }, { leaderEpoch: -1 }), both(summary))

@@ -14,13 +14,16 @@ export const SHARE_PROBES = {
     'share.write-begun',
     'share.write-stored',
     'share.write-failed',
-    'share.spans-full',
+    'share.records-returned',
+    'share.index-loaded',
+    'share.snapshot-sliced',
     'share.log-start-passed',
+    'share.deletion-reported',
     'share.state-pruned',
     'share.dead-letter-begun',
     'share.dead-letter-written',
   ],
   branches: ['share.write-delayed', 'share.write-lost', 'share.write-reply-lost', 'share.fetch-one-batch'],
-  // The low bound rules out slow handlers, so most runs keep the production value.
-  knobs: { 'share.spans-max': [30, 30_000, 30_000] },
+  // With the low bound, a short run has states that need several snapshots.
+  knobs: { 'share.snapshot-runs-max': [30_000, 4] },
 } as const

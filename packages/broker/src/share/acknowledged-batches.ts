@@ -1,7 +1,7 @@
 /** What a consumer says of records: as the protocol has it, and as ranges. Pure. */
 
-/** A type in an acknowledgement of a consumer. */
-export const ACK_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
+/** A type in an acknowledgement of a consumer. `unprocessed` is Ottla's own: a release that does not count as a delivery. */
+export const ACK_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
 export interface AcknowledgedBatch {
   readonly firstOffset: number

@@ -38,7 +38,7 @@ test('a dead letter has the value of its record, also if the object store needs 
     logger,
   } as unknown as DeadLetterParts
   const id = { groupId: 'g', topicId: 't', partition: 0 }
-  const givenUp = [{ first: 0, last: 0, deliveryCount: 5, isRejected: false }]
+  const givenUp = [{ first: 0, last: 0, deliveryCount: 5, cause: 'exhausted' } as const]
   await time.until(new DeadLetters(parts).write({ id, partition: source as unknown as Partition }, givenUp))
   assert.deepEqual(logger.lines, [])
   assert.deepEqual(

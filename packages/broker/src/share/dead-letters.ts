@@ -1,31 +1,26 @@
 /**
- * Writes a record to another topic for each record that a share group has given up (KIP-1191). The group names the topic, and the topic
- * must allow it. A letter has the place of its record and the reason in its headers, in Kafka's names, and its key and value if the group
- * wants them.
+ * Writes a record to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic must
+ * allow it. A letter has the place of its record and the reason in its headers, under Kafka's names. If the group wants it, the letter also
+ * has the record's key, value and headers, unless they cannot be read or are too large for the topic.
  *
- * The letter comes first, and then the record is finished. So a letter can come twice, if a broker dies in between. If the letter cannot be
- * written, the record is finished all the same, as in Kafka, and the log says so. A letter comes without the key and the value if they
- * cannot be read, or if it is too large for the topic with them.
+ * A record is finished only after its letter is stored (dead-letter-writes.ts). So a letter can be written twice.
  */
 
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
-import { repeat } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records/batch-builder.ts'
-import { recordsOf } from '@ottla/protocol/records/record.ts'
+import { type RecordHeader, recordsOf } from '@ottla/protocol/records/record.ts'
 import type { BrokerConfig } from '../config.ts'
-import { taskFields } from '../health/task-health.ts'
 import { LATE_LEASE } from '../log/read-lease.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { WithProbes } from '../probes/probes.ts'
-import type { GivenUp } from './in-flight-records.ts'
+import type { DeadRange } from './delivery-types.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionId } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
@@ -47,27 +42,28 @@ export interface DeadLetterParts extends WithProbes {
     ): Promise<ResponseOf<typeof Produce>>
   }
   readonly clock: Clock
-  readonly timers: Timers
   readonly logger: Logger
 }
 
-interface Source {
+export interface DeadLetterSource {
   readonly id: SharePartitionId
   readonly partition: Partition
 }
 
 /** The setting of a topic that may get dead letters. */
 const ALLOWING = 'errors.deadletterqueue.group.enable'
-const REJECTED = 'Offset rejected by client.'
-const USED_UP = 'Offset delivery count exceeded the threshold.'
+const HEADER_PREFIX = '__dlq.errors.'
+const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
+  rejected: 'Offset rejected by client.',
+  exhausted: 'Offset delivery count exceeded the threshold.',
+  deleted: 'Offset was deleted from the log before it was finished.',
+}
+/** A longer range of deleted records gets a single letter. A group that was absent for long may have missed billions. */
+const DELETED_LETTERS_MAX = 1000
 /** Letters are written when their keys and values have this size, or when there are so many. */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000
-const PAUSE_MS = 100
-const PAUSE_MS_MAX = 1_000
-/** An election takes less. Meanwhile the consumers wait for the answers to their acknowledgements. */
-const WRITE_MS_MAX = 12_000
 
 /** Each takes `remote.fetch.max.wait.ms`, half a second by default. */
 const LATE_READS_MAX = 20
@@ -79,22 +75,21 @@ export class DeadLetters {
     this.#parts = parts
   }
 
-  /** Never rejects. */
-  async write(source: Source, givenUp: readonly GivenUp[]): Promise<void> {
-    const { settings, logger, counts, probes } = this.#parts
-    const { groupId } = source.id
-    const { deadLetterTopic: name, copiesDeadLetters } = settings(groupId)
+  /** Rejects if some letters may not be stored. Does nothing if the group has no topic for them. */
+  async write(source: DeadLetterSource, ranges: readonly DeadRange[]): Promise<void> {
+    const { settings, counts, probes } = this.#parts
+    const { deadLetterTopic: name, copiesDeadLetters } = settings(source.id.groupId)
     if (name === '') return
     probes?.reach('share.dead-letter-begun')
-    const size = givenUp.reduce((sum, { first, last }) => sum + last - first + 1, 0)
+    const size = ranges.reduce((sum, range) => sum + letterCount(range), 0)
     try {
       const topic = await this.#topicOf(name)
-      let [letters, bytes]: [NewRecord[], number] = [[], 0]
-      for (const one of givenUp) {
-        const copies = copiesDeadLetters ? await this.#copies(source, one) : new Map<number, Copied>()
-        for (let offset = one.first; offset <= one.last; offset++) {
-          const copied = copies.get(offset)
-          letters.push(this.#letter(source, { ...one, offset }, copied))
+      let [letters, bytes]: [Letter[], number] = [[], 0]
+      for (const range of ranges) {
+        const copies = copiesDeadLetters && range.cause !== 'deleted' ? await this.#copies(source, range) : null
+        for (let offset = range.first; offset < range.first + letterCount(range); offset++) {
+          const copied = copies?.get(offset) ?? null
+          letters.push({ headers: headersOf(source, range, offset), copied })
           bytes += (copied?.key?.length ?? 0) + (copied?.value?.length ?? 0)
           if (bytes < BATCH_BYTES && letters.length < BATCH_LETTERS) continue
           await this.#store(topic, source, letters)
@@ -102,20 +97,15 @@ export class DeadLetters {
         }
       }
       if (letters.length > 0) await this.#store(topic, source, letters)
-      counts.written += size
-      probes?.reach('share.dead-letter-written')
     } catch (error) {
       counts.failed += size
-      const from = { group: groupId, topic: source.partition.topicName, partition: source.partition.index }
-      const [offset] = givenUp.map(({ first }) => first)
-      logger.warn(
-        `Cannot write dead letters to "${name}": records that the group has given up are only in their own topic. Look at errors.deadletterqueue.topic.name of the group, and whether that topic has errors.deadletterqueue.group.enable=true`,
-        { ...taskFields('dead-letters'), ...from, offset, error },
-      )
+      throw error
     }
+    counts.written += size
+    probes?.reach('share.dead-letter-written')
   }
 
-  async #copies({ id, partition }: Source, one: GivenUp): Promise<ReadonlyMap<number, Copied>> {
+  async #copies({ id, partition }: DeadLetterSource, one: DeadRange): Promise<ReadonlyMap<number, Copied>> {
     try {
       return await copiesOf(partition, one)
     } catch (error) {
@@ -129,16 +119,25 @@ export class DeadLetters {
   }
 
   /** In one batch, if `max.message.bytes` of the topic allows it. */
-  async #store(topic: TopicImage, source: Source, letters: readonly NewRecord[]): Promise<void> {
+  async #store(topic: TopicImage, source: DeadLetterSource, letters: readonly Letter[]): Promise<void> {
     const builder = new BatchBuilder({ bytesMax: Infinity })
-    for (const letter of letters) builder.append(letter)
+    const timestampMs = this.#parts.clock.wallMs()
+    for (const { headers, copied } of letters) {
+      builder.append({
+        timestampMs,
+        key: null,
+        value: null,
+        ...copied,
+        headers: [...(copied?.headers ?? []), ...headers],
+      })
+    }
+    const place = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
     try {
-      await this.#produce(topic, source, Buffer.from(builder.build()))
+      await this.#produce(place, Buffer.from(builder.build()))
     } catch (error) {
       const [letter] = letters
-      const isPlain = letters.length === 1 && letter!.key === null && letter!.value === null
-      if (!isTooLarge(error) || isPlain) throw error
-      if (letters.length === 1) return this.#store(topic, source, [{ ...letter!, key: null, value: null }])
+      if (!isTooLarge(error) || (letters.length === 1 && letter!.copied === null)) throw error
+      if (letters.length === 1) return this.#store(topic, source, [{ ...letter!, copied: null }])
       const middle = letters.length >> 1
       await this.#store(topic, source, letters.slice(0, middle))
       await this.#store(topic, source, letters.slice(middle))
@@ -168,37 +167,7 @@ export class DeadLetters {
     if (outcome instanceof ProtocolError && outcome.error !== 'TOPIC_ALREADY_EXISTS') throw outcome
   }
 
-  #letter({ id, partition }: Source, one: GivenUp & { readonly offset: number }, copied?: Copied): NewRecord {
-    const header = (name: string, value: string | number) => ({ key: `__dlq.errors.${name}`, value: String(value) })
-    return {
-      timestampMs: this.#parts.clock.wallMs(),
-      key: copied?.key ?? null,
-      value: copied?.value ?? null,
-      headers: [
-        header('topic', partition.topicName),
-        header('partition', partition.index),
-        header('offset', one.offset),
-        header('group', id.groupId),
-        header('delivery.count', one.deliveryCount),
-        header('message', one.isRejected ? REJECTED : USED_UP),
-      ],
-    }
-  }
-
-  #produce(topic: TopicImage, { partition }: Source, records: Buffer): Promise<void> {
-    const { clock, timers } = this.#parts
-    const index = partition.index % topic.partitions.length
-    const endMs = clock.monotonicMs() + WRITE_MS_MAX
-    return repeat(() => this.#produceOnce({ topicId: topic.id, name: topic.name, index }, records), {
-      timers,
-      waitMs: (error, failures) => {
-        const isRepeated = clock.monotonicMs() < endMs && !isTooLarge(error)
-        return isRepeated ? Math.min(PAUSE_MS * 2 ** failures, PAUSE_MS_MAX) : null
-      },
-    })
-  }
-
-  async #produceOnce(
+  async #produce(
     { topicId, name, index }: { readonly topicId: string; readonly name: string; readonly index: number },
     records: Buffer,
   ): Promise<void> {
@@ -220,6 +189,23 @@ export class DeadLetters {
   }
 }
 
+function letterCount({ first, last, cause }: DeadRange): number {
+  return cause === 'deleted' && last - first >= DELETED_LETTERS_MAX ? 1 : last - first + 1
+}
+
+function headersOf({ id, partition }: DeadLetterSource, range: DeadRange, offset: number): Letter['headers'] {
+  const header = (name: string, value: string | number) => ({ key: `${HEADER_PREFIX}${name}`, value: String(value) })
+  return [
+    header('topic', partition.topicName),
+    header('partition', partition.index),
+    header('offset', offset),
+    header('group', id.groupId),
+    header('delivery.count', range.deliveryCount),
+    header('message', MESSAGES[range.cause]),
+    ...(letterCount(range) <= range.last - range.first ? [header('last.offset', range.last)] : []),
+  ]
+}
+
 function isTooLarge(error: unknown): boolean {
   return error instanceof ProtocolError && ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'].includes(error.error)
 }
@@ -227,10 +213,16 @@ function isTooLarge(error: unknown): boolean {
 interface Copied {
   readonly key: Buffer | null
   readonly value: Buffer | null
+  readonly headers: readonly RecordHeader[]
+}
+
+interface Letter {
+  readonly headers: NonNullable<NewRecord['headers']>
+  readonly copied: Copied | null
 }
 
 /** What the log still has of these records. */
-async function copiesOf(partition: Partition, { first, last }: GivenUp): Promise<ReadonlyMap<number, Copied>> {
+async function copiesOf(partition: Partition, { first, last }: DeadRange): Promise<ReadonlyMap<number, Copied>> {
   const copies = new Map<number, Copied>()
   let late = 0
   for (let offset = first; offset <= last; ) {
@@ -245,8 +237,10 @@ async function copiesOf(partition: Partition, { first, last }: GivenUp): Promise
       for (const record of recordsOf(batch)) {
         offset = record.offset + 1
         if (record.offset < first || record.offset > last) continue
-        const { key, value } = record
-        copies.set(record.offset, { key: key && Buffer.from(key), value: value && Buffer.from(value) })
+        // A record that was sent back from the dead letters may still have the headers of its previous letter.
+        const own = record.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX))
+        const headers = own.map(({ key, value }) => ({ key, value: copyOf(value) }))
+        copies.set(record.offset, { key: copyOf(record.key), value: copyOf(record.value), headers })
       }
       offset = Math.max(offset, batchLastOffset(batch, 0) + 1)
     } finally {
@@ -254,4 +248,8 @@ async function copiesOf(partition: Partition, { first, last }: GivenUp): Promise
     }
   }
   return copies
+}
+
+function copyOf(bytes: Buffer | null): Buffer | null {
+  return bytes && Buffer.from(bytes)
 }

@@ -10,16 +10,17 @@ import { batchAttributes, batchRecordCount, compressionOf } from '@ottla/protoco
 import { DecompressionError, MissingModuleError, Scratch } from '@ottla/protocol/records/compression.ts'
 import { RecordReader } from '@ottla/protocol/records/record.ts'
 import { RecordFormatError } from '@ottla/protocol/records/record-cursor.ts'
-import { DELAYED_TOGETHER_MAX, type DelayedRange } from './in-flight-records.ts'
+import { type DelayedRange, RANGE_OFFSETS_MIN } from './due-index.ts'
 
 export const DELIVER_AT_HEADER = 'ottla-deliver-at'
 /** The end of the year 9999. A later time is a mistake, or in microseconds or nanoseconds. */
 const LATEST_MS = 253_402_300_799_999
-const DIGITS = /^\d{1,15}$/
+/** A fraction, as jitter produces it, is rounded up. */
+const DECIMAL = /^\d{1,15}(\.\d*)?$/
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
 /** So many records of a read are looked through at a time, which takes some milliseconds. */
-const WORK_MAX = 50_000
+const WORK_MAX = 10_000
 /** To unpack so many bytes takes as long as to look at a record. */
 const UNPACKED_FOR_ONE = 50
 
@@ -77,7 +78,7 @@ function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): 
       continue
     }
     const before = isNext ? ranges.at(-1) : undefined
-    const isJoined = before !== undefined && (before.dueMs === dueMs || offset - before.first < DELAYED_TOGETHER_MAX)
+    const isJoined = before !== undefined && offset - before.first < RANGE_OFFSETS_MIN
     if (isJoined) ranges[ranges.length - 1] = { ...before, last: offset, dueMs: Math.min(before.dueMs, dueMs) }
     else ranges.push({ first: offset, last: offset, dueMs })
     isNext = true
@@ -95,6 +96,6 @@ function deliverAt(reader: RecordReader): number | null {
       .findLast(({ key }) => key === DELIVER_AT_HEADER)
       ?.value?.toString('latin1')
       .trim() ?? ''
-  const atMs = DIGITS.test(text) ? Number(text) : Infinity
+  const atMs = DECIMAL.test(text) ? Math.ceil(Number(text)) : Infinity
   return atMs <= LATEST_MS ? atMs : null
 }

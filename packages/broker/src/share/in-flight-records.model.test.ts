@@ -4,13 +4,10 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import { eachSeed } from '@ottla/base/seeds.ts'
 import { mergedRecords } from '../testing/share-states.ts'
-import {
-  type DelayedRange,
-  type DeliveryRules,
-  InFlightRecords,
-  type LogBatch,
-  type StoredRecords,
-} from './in-flight-records.ts'
+import type { DeliveryRules, LogBatch, StoredRecords } from './delivery-types.ts'
+import type { DelayedRange, DueSnapshot } from './due-index.ts'
+import { InFlightRecords } from './in-flight-records.ts'
+import type { RecordSpan } from './record-spans.ts'
 
 const LOG_SIZE = 60
 const LOCK_MS = 30
@@ -48,6 +45,7 @@ class World {
   #nowMs = 0
   #write: { readonly said: readonly ModelRecord[]; readonly isStored: boolean } | null = null
   #stored: StoredRecords = { startOffset: 0, batches: [] }
+  #storedIndex: DueSnapshot | null = null
 
   constructor(random: Random) {
     this.#random = random
@@ -75,12 +73,12 @@ class World {
 
   #acquire(): void {
     const [random, records] = [this.#random, this.#records]
-    const from = records.nextOffset(this.#nowMs)
+    const from = records.nextOffset(this.#nowMs, this.#rules)
     if (!records.mayAcquire(this.#rules, this.#nowMs)) return
     const [recordsMax, isExact, memberId] = [1 + random.below(20), random.below(2) === 0, this.#anyMember()]
     const lockEndMs = this.#nowMs + LOCK_MS
     const wanted = { memberId, lockEndMs, recordsMax, rangeRecordsMax: 10, isExact }
-    const end = records.nextDelayed(from, this.#nowMs)
+    const end = records.readEnd(from, this.#nowMs)
     const batches = this.#read({ from, end })
     const acquired = records
       .acquire({ from, batches, nowMs: this.#nowMs }, wanted, this.#rules)
@@ -139,7 +137,9 @@ class World {
     // A write that fails may have been stored nevertheless.
     const [isStored, isLost] = [this.#random.below(3) > 0, this.#random.below(2) === 0]
     this.#write = { said: this.#model.filter(({ said }) => said !== null), isStored }
-    if (isStored || !isLost) this.#stored = mergedRecords(this.#stored, changes)
+    if (!isStored && isLost) return
+    this.#stored = mergedRecords(this.#stored, changes)
+    if (this.#random.below(3) === 0) this.#storedIndex = this.#records.indexSnapshot()
   }
 
   #endWrite(): void {
@@ -187,27 +187,25 @@ class World {
     const inFlight = records.spans.filter(({ state, dueMs }) => isOpen(state) && dueMs === -Infinity)
     const size = inFlight.reduce((sum, { first, last }) => sum + last - first + 1, 0)
     assert.ok(size < 2 * this.#rules.recordsInFlightMax + 8)
-    const firstDueMs = Math.min(...records.spans.map(({ dueMs }) => (dueMs > this.#nowMs ? dueMs : Infinity)))
-    assert.equal(records.nextDueMs(this.#nowMs), firstDueMs)
-    for (const [offset, { state, member, count }] of this.#model.entries()) {
-      const span = records.spans.find(({ first, last }) => first <= offset && offset <= last)
-      const isFinished = offset < records.startOffset || span?.state === 'acknowledged' || span?.state === 'archived'
-      if (isFinished) assert.equal(state, 'done', `of ${offset}`)
-      else if (span?.state === 'acquired') assert.deepEqual([state, member], ['held', span.memberId], `of ${offset}`)
-      else if (count > 0) assert.equal(state, 'free', `of ${offset}`)
-      const isWaited = span === undefined || span.dueMs <= this.#nowMs || this.#model[offset]!.dueMs >= span.dueMs
-      assert.ok(isWaited, `${offset} is looked at when it is due`)
+    const { ranges, endOffset } = records.indexSnapshot()
+    for (const [offset, { state, member, count, dueMs }] of this.#model.slice(0, endOffset).entries()) {
+      const has = ({ first, last }: DelayedRange | RecordSpan): boolean => first <= offset && offset <= last
+      const [span, range] = [records.spans.find(has), ranges.find(has)]
+      if (span?.state === 'acquired') assert.deepEqual([state, member], ['held', span.memberId], `of ${offset}`)
+      else if (span?.state === 'available') assert.equal(state, 'free', `of ${offset}`)
+      else assert.ok(state === 'done' || count === 0, `${offset} is in flight`)
+      assert.ok(state === 'done' || (range !== undefined && range.dueMs <= dueMs), `${offset} is read when it is due`)
     }
   }
 
   /** Another leader takes over. It delivers all that nobody has finished. */
   failOver(): void {
-    const records = new InFlightRecords(this.#stored)
+    const records = new InFlightRecords(this.#stored, { index: this.#storedIndex })
     const delivered = new Set(
       this.#model.flatMap(({ state, said }, offset) => (state === 'done' || said ? offset : [])),
     )
     for (let round = 0; round < 10 * LOG_SIZE && records.startOffset < LOG_SIZE; round++) {
-      const from = records.nextOffset(this.#nowMs)
+      const from = records.nextOffset(this.#nowMs, this.#rules)
       if (from >= LOG_SIZE) {
         this.#nowMs = records.nextDueMs(this.#nowMs)
         continue

@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { seededRandom } from '@ottla/base/random.ts'
 import type { AcknowledgedBatch } from './acknowledged-batches.ts'
-import { type DeliveryRules, InFlightRecords, type LogBatch } from './in-flight-records.ts'
+import type { DeliveryRules, LogBatch } from './delivery-types.ts'
+import { decodeDueIndex, encodeDueIndex } from './due-index.ts'
+import { InFlightRecords } from './in-flight-records.ts'
 import type { AcquiredRange } from './taking.ts'
 
 const RULES: DeliveryRules = { deliveriesMax: 5, recordsInFlightMax: 2000 }
-const [GAP, ACCEPT, RELEASE, REJECT, RENEW] = [0, 1, 2, 3, 4]
+const [GAP, ACCEPT, RELEASE, REJECT, RENEW, UNPROCESSED] = [0, 1, 2, 3, 4, 100]
 const LOCK_MS = 30
 
 function batch(first: number, last: number, hasRecords = true): LogBatch {
@@ -24,7 +27,7 @@ interface Wish {
 function acquire(records: InFlightRecords, batches: readonly LogBatch[], wish: Wish = {}): readonly AcquiredRange[] {
   const { member = 'a', max = 500, nowMs = 0, isExact = false, rangeRecordsMax = 500, rules = RULES } = wish
   const wanted = { memberId: member, lockEndMs: nowMs + LOCK_MS, recordsMax: max, rangeRecordsMax, isExact }
-  const from = records.nextOffset(nowMs)
+  const from = records.nextOffset(nowMs, rules)
   return records.acquire({ from, batches: batches.filter(({ last }) => last >= from), nowMs }, wanted, rules)
 }
 
@@ -140,11 +143,11 @@ test('what has no records is finished without a consumer', () => {
 test('the log moves its start over records in flight', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
-  records.logStartsAt(5)
+  records.logStartsAt(5, RULES)
   assert.deepEqual([records.startOffset, records.isUnsaved], [5, true])
   assert.equal(acknowledge(records, 'a', ack(0, 9, ...new Array(10).fill(ACCEPT))), 'to be stored')
   assert.deepEqual(store(records), { startOffset: 10, batches: [], deliveryCompleteCount: 0 })
-  records.logStartsAt(100)
+  records.logStartsAt(100, RULES)
   assert.deepEqual([records.startOffset, records.endOffset], [100, 100])
 })
 
@@ -209,50 +212,88 @@ test('what is stored is loaded again, and what no leader knows is available', ()
   assert.deepEqual(acquired, [range(12, 14), range(20, 20, 3), range(21, 22)])
 })
 
-test('with very many delayed records between others the group takes no more new ones, until the first are finished', () => {
-  const records = empty()
-  const wish = { max: 1e9, rules: { ...RULES, recordsInFlightMax: 1e9 } }
-  const dueMs = (offset: number): number => 1e9 + offset
-  /** Every second record is due later. */
-  const log = (first: number, nowMs: number): LogBatch[] =>
-    Array.from({ length: 25_000 }, (_, i) => first + 2 * i).map((at) => ({
-      ...batch(at, at + 1),
-      delayed: dueMs(at) > nowMs ? [{ first: at, last: at, dueMs: dueMs(at) }] : [],
-    }))
-  acquire(records, log(0, 0), wish)
-  const end = records.endOffset
-  assert.ok(end > 25_000 && end < 35_000, `${end}`)
-  for (let at = 1; at < end; at += 2) acknowledge(records, 'a', ack(at, at, ACCEPT))
-  store(records)
-  assert.equal(records.mayAcquire(wish.rules, 0), false)
-  const laterMs = dueMs(5000)
-  const later = { ...wish, nowMs: laterMs }
-  assert.equal(records.mayAcquire(wish.rules, laterMs), true)
-  acquire(records, log(0, laterMs).slice(0, 2501), later)
-  for (let at = 0; at <= 5000; at += 2) acknowledge(records, 'a', ack(at, at, ACCEPT))
-  store(records)
-  assert.deepEqual([records.startOffset, records.mayAcquire(wish.rules, laterMs)], [5002, true])
+test('an unprocessed record goes back without a count, also from its last delivery', () => {
+  const batches = [{ firstOffset: 0, lastOffset: 0, deliveryState: 0, deliveryCount: 4 }]
+  const records = new InFlightRecords({ startOffset: 0, batches })
+  for (let stop = 0; stop < 3; stop++) {
+    assert.deepEqual(acquire(records, [batch(0, 0)]), [range(0, 0, 5)])
+    assert.equal(acknowledge(records, 'a', ack(0, 0, UNPROCESSED)), 'done')
+    records.release('a', RULES)
+  }
 })
 
-test('delayed records that come due one by one in a long row do not make spans without end', () => {
+test('finished records after a delayed one take no span, however they were finished', () => {
   const records = empty()
-  const wish = { max: 1000, isExact: true, rules: { ...RULES, recordsInFlightMax: 1e9 } }
-  const size = 1_000_000
-  const row = (first: number, last: number, dueMs: number) => ({ first, last, dueMs })
-  const hundreds = Array.from({ length: size / 50 }, (_, i) => row(i * 50, i * 50 + 49, 1 + i))
-  acquire(records, [{ ...batch(0, size - 1), delayed: hundreds }], wish)
-  assert.equal(records.endOffset, size)
-  const nowMs = 1e6
-  // Now every third record is due.
-  const rest = Array.from({ length: size / 3 }, (_, i) => row(3 * i + 1, 3 * i + 2, 2e6 + i))
-  let rounds = 0
-  for (; records.nextOffset(nowMs) < size; rounds++) {
-    const from = records.nextOffset(nowMs)
-    const delayed = rest.slice(Math.floor(from / 3), Math.floor(from / 3) + 2000)
-    const acquired = acquire(records, [{ ...batch(from, from + 5000), delayed }], { ...wish, nowMs })
-    for (const { first, last } of acquired) acknowledge(records, 'a', ack(first, last, ACCEPT))
-    store(records)
+  acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
+  for (let at = 1; at < 3_000; at += 3) {
+    acquire(records, [batch(at, at + 1), batch(at + 2, at + 2, false)])
+    acknowledge(records, 'a', ack(at, at + 1, ACCEPT, REJECT))
+    assert.equal(store(records).deliveryCompleteCount, at + 2)
   }
-  assert.ok(rounds > 10 && records.spans.length < 50_000, `${rounds} rounds, ${records.spans.length} spans`)
-  assert.equal(records.nextOffset(2e6 + 10), records.startOffset, 'The front goes on')
+  assert.deepEqual([records.spans.length, records.counts], [1, { locked: 0, waiting: 0, delayed: 1 }])
+})
+
+test('records that are due in random order all come when they are due', () => {
+  const random = seededRandom('due times')
+  const dueMs = Array.from({ length: 40_000 }, () => 1 + random.below(1_000))
+  const records = empty()
+  let delivered = 0
+  for (let nowMs = 0; nowMs <= 1_000; nowMs += 250) {
+    for (let from = records.nextOffset(nowMs); from < dueMs.length; from = records.nextOffset(nowMs)) {
+      const all = dueMs.slice(from, from + 500).map((ms, i) => ({ first: from + i, last: from + i, dueMs: ms }))
+      const read = { ...batch(from, from + all.length - 1), delayed: all.filter((one) => one.dueMs > nowMs) }
+      const ranges = acquire(records, [read], { nowMs })
+      acknowledge(records, 'a', ...ranges.map(({ first, last }) => ack(first, last, ACCEPT)))
+      for (const { first, last } of ranges) delivered += last - first + 1
+      store(records)
+    }
+    assert.equal(delivered, dueMs.filter((ms) => ms <= nowMs).length)
+  }
+})
+
+test('the index of ten million delayed records is small, and the next leader reads only what is due', () => {
+  const records = empty()
+  const [size, step] = [10_000_000, 50_000]
+  for (let at = 0; at < size; at += step) {
+    const delayed = Array.from({ length: step / 50 }, (_, i) => at + i * 50).map((first) => {
+      return { first, last: first + 49, dueMs: first === 7_000_000 ? 500 : 1_000 + (first % 977) }
+    })
+    acquire(records, [{ ...batch(at, at + step - 1), delayed }])
+  }
+  const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: 0, delayMs: 0 })
+  assert.ok(bytes.length < 200_000, `${bytes.length} bytes`)
+  const next = new InFlightRecords(store(records), { index: decodeDueIndex(bytes) })
+  assert.deepEqual([next.nextOffset(499), next.nextDueMs(499), next.counts.delayed], [size, 500, size])
+  const [from, end] = [next.nextOffset(500), next.readEnd(next.nextOffset(500), 500)]
+  assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
+})
+
+test('a record is finished only when its dead letter is stored, also by the next leader', () => {
+  const rules = { ...RULES, hasDeadLetters: true }
+  const records = empty()
+  acquire(records, [batch(0, 0)])
+  records.acknowledge('a', [ack(0, 0, REJECT)], { lockEndMs: LOCK_MS, rules })
+  const next = new InFlightRecords(store(records))
+  const dead = next.deadRanges(rules)
+  assert.deepEqual(dead, [{ first: 0, last: 0, deliveryCount: 1, cause: 'rejected' }])
+  assert.deepEqual([next.startOffset, next.nextOffset(0)], [0, 1])
+  next.archive(dead)
+  assert.equal(store(next).startOffset, 1)
+})
+
+test('unfinished records that the log has lost are counted, and get dead letters', () => {
+  const rules = { ...RULES, hasDeadLetters: true }
+  const records = empty()
+  acquire(records, [batch(0, 3)])
+  acknowledge(records, 'a', ack(1, 2, ACCEPT))
+  store(records)
+  assert.equal(records.logStartsAt(10, rules), 8)
+  assert.deepEqual(acquire(records, [batch(10, 10)]), [range(10, 10)], 'Later records do not wait')
+  const dead = records.deadRanges(rules)
+  assert.deepEqual(
+    dead.map(({ first, last, cause }) => `${first}-${last} ${cause}`),
+    ['0-0 deleted', '3-9 deleted'],
+  )
+  records.archive(dead)
+  assert.equal(records.startOffset, 10)
 })

@@ -1,225 +1,160 @@
 /**
- * The records of a share partition that are in flight: from the first one that is not finished to the last one that was delivered. Owns
- * the rules of delivery: which records a consumer acquires, what its acknowledgements do, when a record is given up, and what has to be
- * stored. A pure state machine: share-partition.ts reads the log, stores the changes and knows the time.
+ * The records of a share partition, from the first unfinished one to the last one that was read. Owns the rules of delivery: where a fetch
+ * reads, what acknowledgements do, when a record is archived, and what has to be stored. A pure state machine: share-partition.ts reads the
+ * log, stores the changes and knows the time.
  *
- * A record that was never delivered and one that was released are both `available`, so a gap in the stored state needs no rule of its
- * own. The records below `startOffset` are finished, those from `endOffset` on were never delivered.
- *
- * A record that is not due yet stays available, with the time at which to look again, and holds no other record back. That is not stored: the
- * next leader finds the time in the log (due-times.ts).
+ * Each of these records is in flight (record-spans.ts), finished (finished-records.ts), or covered by a range of the index of delayed
+ * records (due-index.ts). Only the first kind has a state of its own, and the group's settings bound their number.
  *
  * A consumer's acknowledgement takes effect when it is stored. If that fails, the consumer still has the record. A lock that ends takes
- * effect at once and is stored later: a leader that takes over in between delivers the record with the count of before.
+ * effect at once and is stored later: a leader that takes over in between delivers the record with the previous count.
  */
 import { assert } from '@ottla/base/assert.ts'
+import type { OffsetRange } from '@ottla/base/offset-set.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { ACK_TYPES, type AcknowledgedBatch, typedRanges } from './acknowledged-batches.ts'
-import { type Delivery, type RecordSpan, RecordSpans } from './record-spans.ts'
+import {
+  type BatchesRead,
+  type DeadRange,
+  type DeliveryRules,
+  type RecordChanges,
+  type RecordCounts,
+  STORED_STATES,
+  type StateBatch,
+  type StoredRecords,
+} from './delivery-types.ts'
+import { DueIndex, type DueSnapshot } from './due-index.ts'
+import { FinishedRecords, isFinal, rangeOf } from './finished-records.ts'
+import { LogPass } from './log-pass.ts'
+import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-spans.ts'
 import { type SpanTotals, totalsOf } from './span-totals.ts'
 import { type AcquiredRange, type Acquisition, Taking } from './taking.ts'
-
-/** The stored states. Their numbers are in requests and records. */
-const STORED_STATES = { available: 0, acknowledged: 2, archived: 4 } as const
-
-export interface StateBatch {
-  readonly firstOffset: number
-  /** Inclusive. */
-  readonly lastOffset: number
-  readonly deliveryState: number
-  readonly deliveryCount: number
-}
-
-export interface StoredRecords {
-  readonly startOffset: number
-  readonly batches: readonly StateBatch[]
-}
-
-/** What is written of a share partition. */
-export interface RecordChanges extends StoredRecords {
-  /** How many records from `startOffset` on are finished. */
-  readonly deliveryCompleteCount: number
-}
-
-/** The settings of the group, as they are now. */
-export interface DeliveryRules {
-  /** `share.delivery.count.limit` */
-  readonly deliveriesMax: number
-  /** `share.partition.max.record.locks`: records that are due and not finished. One batch of the log may exceed it. */
-  readonly recordsInFlightMax: number
-}
-
-/** Neighbouring records that no consumer gets any more, although none has accepted them. */
-export interface GivenUp {
-  readonly first: number
-  /** Inclusive. */
-  readonly last: number
-  readonly deliveryCount: number
-  /** By a consumer. Otherwise their deliveries are used up. */
-  readonly isRejected: boolean
-}
-
-/** The unfinished records in flight. */
-export interface RecordCounts {
-  /** Some consumer has them. */
-  readonly locked: number
-  /** For a consumer. They came back from one, or are due since a short time. */
-  readonly waiting: number
-  /** For their time. */
-  readonly delayed: number
-}
-
-/** Neighbouring records that nobody gets yet. */
-export interface DelayedRange {
-  readonly first: number
-  /** Inclusive. */
-  readonly last: number
-  /** None of them is due earlier, in wall ms. */
-  readonly dueMs: number
-}
-
-/**
- * So many neighbours that are due at different times are kept together, with the earliest of these times. When it has come, they are read
- * again.
- */
-export const DELAYED_TOGETHER_MAX = 64
-
-/** A batch of the log. Without records that consumers see: control records, aborted ones, and batches that compaction has emptied. */
-export interface LogBatch {
-  readonly first: number
-  readonly last: number
-  readonly hasRecords: boolean
-  /** In the order of their offsets. */
-  readonly delayed: readonly DelayedRange[]
-}
-
-/**
- * How many spans there may be before the group takes no more new records. Memory and the stored state grow with them. The state must fit
- * into one record of `__share_group_state`, which takes a megabyte: 50,000 batches.
- */
-const SPANS_MAX = 30_000
-/** Records that come due in the middle make further spans. At this multiple of the bound, only those at the front are delivered. */
-const OVERFULL_FACTOR = 1.5
-
-const FREE: Omit<Delivery, 'deliveryCount'> = {
-  state: 'available',
-  memberId: null,
-  lockEndMs: Infinity,
-  next: null,
-  storing: 'nothing',
-  dueMs: -Infinity,
-}
-
-/** Batches of the log that were read from `from`, a former `nextOffset`, on. */
-export interface BatchesRead {
-  readonly from: number
-  readonly batches: readonly LogBatch[]
-  /** The wall time at which their delayed records were found. */
-  readonly nowMs: number
-}
-
-/** How records are acquired. */
-interface Acquiring {
-  readonly nowMs: number
-  readonly taking: Taking
-  readonly rules: DeliveryRules
-  /** How many more may be in flight. */
-  room: number
-}
 
 export interface InFlightOptions {
   /** False if the records are not stored like this. */
   readonly isStored?: boolean
-  /** Default: `SPANS_MAX`. */
-  readonly spansMax?: number | undefined
+  /** Without it, all unfinished records are read again. */
+  readonly index?: DueSnapshot | null
 }
 
+/** `deliveryCompleteCount` has 32 bits. */
+const COUNT_MAX = 0x7fff_ffff
+/** So many ranges get their dead letters at a time. */
+const DEAD_RANGES_MAX = 1_000
+
 export class InFlightRecords {
+  /** How many records were rejected, reached the delivery limit, or were deleted unfinished. */
+  archivedCount = 0
+  /** The unfinished records below the start of the spans were deleted from the log, and wait for their dead letters. */
   readonly #spans: RecordSpans
-  readonly #spansMax: number
-  /** NaN if it is not known what is stored: the outcome of a write was not heard. */
+  readonly #finished: FinishedRecords
+  readonly #index = new DueIndex()
+  /** NaN if it is not known what is stored: the outcome of a write is unknown. */
   #storedStart: number
-  #isWriting = false
-  #givenUp: GivenUp[] = []
-  #startBeingStored = -1
-  /** The log has lost unfinished records below. */
-  #lostBelow = -1
+  #write: { readonly startOffset: number; readonly finished: readonly StateBatch[] } | null = null
+  /** The log has no records below. */
+  #deletedBelow = -1
   /** No lock ends earlier. */
   #firstLockEndMs = Infinity
   #lastTotals: SpanTotals
 
-  constructor(
-    { startOffset, batches }: StoredRecords,
-    { isStored = true, spansMax = SPANS_MAX }: InFlightOptions = {},
-  ) {
-    this.#spansMax = spansMax
-    this.#spans = new RecordSpans(startOffset)
-    this.#lastTotals = totalsOf(this.#spans)
-    this.#storedStart = isStored ? startOffset : Number.NaN
-    const storing = isStored ? 'nothing' : 'due'
-    for (const { firstOffset, lastOffset, deliveryState, deliveryCount } of batches) {
-      if (firstOffset > this.endOffset) this.#spans.append(firstOffset - 1, { ...FREE, deliveryCount: 0 })
-      if (lastOffset < this.endOffset) continue
-      this.#spans.append(lastOffset, { ...FREE, state: storedState(deliveryState), deliveryCount, storing })
+  constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
+    this.#finished = new FinishedRecords(stored)
+    // The stored number of finished records is written again: it misses those of a write whose response the last leader did not get.
+    this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
+    if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
+    const spans = new RecordSpans(this.startOffset)
+    for (const batch of stored.batches.filter((one) => !isFinal(one) && one.deliveryCount > 0)) {
+      const state = batch.deliveryState === STORED_STATES.archiving ? 'archiving' : 'available'
+      for (const { first, last } of this.#finished.unfinishedIn(rangeOf(batch))) {
+        if (first > spans.end) spans.append(first - 1, IDLE)
+        spans.append(last, {
+          ...IDLE,
+          state,
+          deliveryCount: batch.deliveryCount,
+          storing: isStored ? 'nothing' : 'due',
+        })
+      }
     }
+    const end = Math.max(this.#finished.endOffset, index?.endOffset ?? 0)
+    if (end > spans.end) spans.append(end - 1, IDLE)
+    this.#spans = spans
+    this.#lastTotals = totalsOf(spans)
+    if (index !== null) this.#index.restore(index)
+    this.#index.markUnread({ first: index?.endOffset ?? 0, last: spans.end - 1 })
     this.#dropFinished()
   }
 
   get startOffset(): number {
-    return this.#spans.start
+    return this.#finished.startOffset
   }
 
+  /** The records from here on have not been read. */
   get endOffset(): number {
     return this.#spans.end
   }
 
   /** The first record that may be due, and that can be acquired then. It may not have been produced yet. `nowMs`: wall time. */
-  nextOffset(nowMs: number): number {
-    const { firstFree, firstDueMs } = this.#totals
-    if (firstDueMs > nowMs) return firstFree ?? this.endOffset
-    const mayTake = ({ state, dueMs }: RecordSpan, i: number): boolean =>
-      state === 'available' && dueMs <= nowMs && (dueMs === -Infinity || i === 0 || !this.#isOverfull)
-    return this.#spans.all.find(mayTake)?.first ?? this.endOffset
+  nextOffset(nowMs: number, rules?: DeliveryRules): number {
+    const available = this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
+    return rules === undefined || this.#hasCapacity(rules) ? Math.min(available, this.#firstDue(nowMs)) : available
   }
 
-  /** The first offset behind `offset` that is known not to be due yet. Infinity if there is none. */
-  nextDelayed(offset: number, nowMs: number): number {
-    if (this.#totals.firstDueMs === Infinity) return Infinity
-    return this.#spans.all.find(({ first, dueMs }) => first > offset && dueMs > nowMs)?.first ?? Infinity
+  /** Where a read from `offset`, a `nextOffset`, can end: the records that follow are not known to be due. May be Infinity. */
+  readEnd(offset: number, nowMs: number): number {
+    if (offset >= this.endOffset || this.#index.ranges.length === 0) return Infinity
+    const span = this.#spans.at(offset)
+    const end = Math.max(span.state === 'idle' ? offset : span.last, this.#index.dueUntil(offset, nowMs)) + 1
+    return end >= this.endOffset ? Infinity : end
   }
 
   /** Whether a consumer may acquire records, if the log has them. */
-  mayAcquire({ recordsInFlightMax }: DeliveryRules, nowMs: number): boolean {
-    return this.nextOffset(nowMs) < this.endOffset || (!this.isFull && this.#totals.inFlight < recordsInFlightMax)
+  mayAcquire(rules: DeliveryRules, nowMs: number): boolean {
+    return this.nextOffset(nowMs, rules) < this.endOffset || (this.#hasCapacity(rules) && !this.isFull)
   }
 
-  /** When the next delayed records may be due, in wall ms. Infinity: there are none. */
+  #hasCapacity({ recordsInFlightMax }: DeliveryRules): boolean {
+    return this.#totals.inFlight < recordsInFlightMax && this.#finished.hasCapacity
+  }
+
+  /** The first waiting record of the range that is due for longest. Infinity if there is none. */
+  #firstDue(nowMs: number): number {
+    for (let range = this.#index.earliest; range !== undefined && range.dueMs <= nowMs; range = this.#index.earliest) {
+      let at = this.#finished.unfinishedFrom(range.first).first
+      while (at <= range.last && this.#spans.at(at).state !== 'idle') {
+        at = this.#finished.unfinishedFrom(this.#spans.at(at).last + 1).first
+      }
+      if (at > range.first) this.#index.remove({ first: range.first, last: Math.min(at - 1, range.last) })
+      if (at <= range.last) return at
+    }
+    return Infinity
+  }
+
+  /** When more records may be due, in wall ms. Infinity: there are none, or the index has due ones already. */
   nextDueMs(nowMs: number): number {
-    const { firstDueMs } = this.#totals
-    if (firstDueMs > nowMs) return firstDueMs
-    return this.#spans.all.reduce((first, { dueMs }) => (dueMs > nowMs ? Math.min(first, dueMs) : first), Infinity)
+    const later = (dueMs = Infinity): number => (dueMs > nowMs ? dueMs : Infinity)
+    const indexedMs = this.#firstDue(nowMs) === Infinity ? later(this.#index.earliest?.dueMs) : Infinity
+    return this.#totals.available.reduce((first, { dueMs }) => Math.min(first, later(dueMs)), indexedMs)
   }
 
   /** The rules of when records are due have changed. */
   forgetDueTimes(): void {
+    this.#index.markUnread({ first: this.#spans.start, last: this.endOffset - 1 })
     this.#spans.changeAll((span) => (span.dueMs === -Infinity ? span : { ...span, dueMs: -Infinity }))
   }
 
-  /** Whether there are too many spans to take new records. */
+  /** Whether too many unfinished records are scattered between finished ones to read new records. */
   get isFull(): boolean {
-    return this.#spans.all.length >= this.#spansMax
-  }
-
-  get #isOverfull(): boolean {
-    return this.#spans.all.length >= this.#spansMax * OVERFULL_FACTOR
+    return this.#finished.isFull
   }
 
   get counts(): RecordCounts {
-    const { locked, inFlight, delayed } = this.#totals
-    return { locked, waiting: inFlight - locked, delayed }
+    const { locked, inFlight } = this.#totals
+    const unfinished = this.endOffset - this.startOffset - this.#finished.count
+    return { locked, waiting: inFlight - locked, delayed: unfinished - inFlight }
   }
 
-  /** Neighbours in the same state are one span. */
+  /** Consecutive records in the same state are one span. */
   get spansInFlight(): number {
     return this.#totals.spansInFlight
   }
@@ -229,149 +164,86 @@ export class InFlightRecords {
     return this.#lastTotals
   }
 
-  /** Whether no record is in flight. */
-  get isEmpty(): boolean {
-    return this.startOffset === this.endOffset
-  }
-
-  /** The log has no records below `offset` any more. Acknowledgements of them are ignored. */
-  logStartsAt(offset: number): void {
-    if (offset <= this.startOffset) return
-    this.#lostBelow = offset
+  /**
+   * The log has no records below `offset` any more. Acknowledgements of them are ignored. Returns how many of them were not finished, and
+   * not on their way to it.
+   */
+  logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
+    const first = this.#spans.start
+    if (offset <= first) return 0
+    const below = this.#spans.all
+      .filter((span) => span.first < offset)
+      .map((span) => ({ ...span, last: Math.min(span.last, offset - 1) }))
+    this.#finished.addUnsaved(below.filter(isFinishing).map(stateBatch))
+    const deleted = this.#finished.unfinishedCount({ first, last: offset - 1 })
+    const count = deleted - sizeOf(below.filter(({ state, next }) => (next ?? state) === 'archiving'))
+    this.archivedCount += count
+    this.#deletedBelow = offset
     this.#spans.dropBelow(offset)
+    if (hasDeadLetters !== true) this.#finished.add([{ first: 0, last: offset - 1 }])
     this.#dropFinished()
+    return count
   }
 
-  /** Acquires records of these batches. What has no records, or is missing in the log, is archived. */
+  /** Acquires records of these batches. What has no records, or is missing in the log, is finished. */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const taking = new Taking(wanted, rules.deliveriesMax)
-    const acquiring = { nowMs: read.nowMs, taking, rules, room: rules.recordsInFlightMax - this.#totals.inFlight }
-    let at = Math.max(read.from, this.startOffset)
-    for (const batch of read.batches) {
-      const { first, last, hasRecords } = batch
-      if (last < at) continue
-      const begin = Math.max(at, first)
-      if (begin > at && !this.#archive(at, begin - 1)) break
-      const isPassed = hasRecords ? this.#pass(begin, batch, acquiring) : this.#archive(begin, last)
-      if (!isPassed) break
-      at = last + 1
-    }
+    const capacity = rules.recordsInFlightMax - this.#totals.inFlight
+    new LogPass({ spans: this.#spans, finished: this.#finished, index: this.#index, taking, rules, capacity }).run(read)
     if (taking.ranges.length > 0) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, wanted.lockEndMs)
     this.#dropFinished()
     return taking.ranges
   }
 
-  /** Takes what is due of a batch, from `begin` on. Returns whether more records may be taken after it. */
-  #pass(begin: number, { last, delayed }: LogBatch, acquiring: Acquiring): boolean {
-    let at = begin
-    for (const range of delayed) {
-      if (range.last < at) continue
-      if (range.first > at && !this.#take(at, range.first - 1, acquiring)) return false
-      if (!this.#delay({ ...range, first: Math.max(at, range.first) }, acquiring.nowMs)) return false
-      at = range.last + 1
-    }
-    return at > last || this.#take(at, last, acquiring)
-  }
-
-  /** Returns whether more records may be taken after `last`. */
-  #take(first: number, last: number, acquiring: Acquiring): boolean {
-    const { taking } = acquiring
-    if (!taking.beginBatch()) return false
-    for (let at = first; at <= last; ) {
-      if (at === this.endOffset && !this.#appendNew(last, acquiring)) return false
-      const span = this.#spans.at(at)
-      if (span.state !== 'available') {
-        at = span.last + 1
-        continue
-      }
-      const count = taking.allow(span.deliveryCount, {
-        run: span.last - at + 1,
-        size: Math.min(span.last, last) - at + 1,
-      })
-      if (count === 0) return false
-      const deliveryCount = span.deliveryCount + 1
-      const { memberId, lockEndMs } = taking.wanted
-      const acquired: Delivery = { ...FREE, state: 'acquired', deliveryCount, memberId, lockEndMs }
-      this.#spans.change(at, at + count - 1, () => acquired)
-      taking.add({ first: at, last: at + count - 1, deliveryCount })
-      at += count
-    }
-    return true
-  }
-
-  /** Makes new records of a batch of the log available, as many as may be taken. Returns whether there are any. */
-  #appendNew(last: number, acquiring: Acquiring): boolean {
-    const { taking, rules, room } = acquiring
-    if (room <= 0 || this.isFull) return false
-    const max = taking.isExact ? room : rules.recordsInFlightMax
-    const count = taking.allow(0, { run: 0, size: Math.min(last - this.endOffset + 1, max) })
-    if (count === 0) return false
-    this.#spans.append(this.endOffset + count - 1, { ...FREE, deliveryCount: 0 })
-    acquiring.room -= count
-    return true
-  }
-
-  /** These offsets have no records. Returns false if there is no room for them. */
-  #archive(first: number, last: number): boolean {
-    const archived: Delivery = { ...FREE, state: 'archived', deliveryCount: 0 }
-    return this.#passOver(first, last, { isNew: archived, change: () => archived })
-  }
-
-  /** Nobody gets these records yet. Returns false if there is no room for them. */
-  #delay({ first, last, dueMs }: DelayedRange, nowMs: number): boolean {
-    const before = first > this.startOffset ? this.#spans.at(first - 1) : null
-    const isJoined = before !== null && before.dueMs > nowMs && last - before.first < DELAYED_TOGETHER_MAX
-    const earliestMs = isJoined ? Math.min(before.dueMs, dueMs) : dueMs
-    return this.#passOver(isJoined ? before.first : first, last, {
-      isNew: { ...FREE, deliveryCount: 0, dueMs: earliestMs },
-      change: (span) => ({ ...span, dueMs: earliestMs }),
-    })
-  }
-
-  /** Changes what is available, and appends what is new. */
-  #passOver(
-    first: number,
-    last: number,
-    { isNew, change }: { readonly isNew: Delivery; readonly change: (span: RecordSpan) => Delivery },
-  ): boolean {
-    const known = Math.min(last, this.endOffset - 1)
-    if (first <= known) this.#spans.change(first, known, (span) => (span.state === 'available' ? change(span) : span))
-    if (last < this.endOffset) return true
-    if (this.isFull) return false
-    this.#spans.append(last, isNew)
-    return true
-  }
-
   /**
-   * Takes a consumer's acknowledgements, all of them or none. They take effect when they are stored; a renewed lock at once. Returns
-   * the error, or whether there is something to store.
+   * Takes a consumer's acknowledgements, all of them or none. They take effect when they are stored; a renewal and the return of an
+   * unprocessed record at once. Returns the error, or whether there is something to store.
    */
   acknowledge(
     memberId: string,
     batches: readonly AcknowledgedBatch[],
     { lockEndMs, rules }: { readonly lockEndMs: number; readonly rules: DeliveryRules },
   ): ErrorName | 'to be stored' | 'done' {
-    let after = this.startOffset
+    const { start, end } = this.#spans
+    let after = start
     for (const { firstOffset, lastOffset } of batches) {
-      if (lastOffset < this.#lostBelow) continue
-      const first = Math.max(firstOffset, this.#lostBelow)
+      if (lastOffset < this.#deletedBelow) continue
+      const first = Math.max(firstOffset, this.#deletedBelow)
       // Some consumer has finished the records below the start. An offset that is named twice would be acknowledged already.
-      if (this.isEmpty || first < after) return 'INVALID_RECORD_STATE'
-      if (lastOffset >= this.endOffset) return 'INVALID_REQUEST'
+      if (start === end || first < after) return 'INVALID_RECORD_STATE'
+      if (lastOffset >= end) return 'INVALID_REQUEST'
       after = lastOffset + 1
       if (!this.#isHeldBy(memberId, first, lastOffset)) return 'INVALID_RECORD_STATE'
     }
     let isDone = true
-    for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, this.startOffset)])) {
-      if (type !== ACK_TYPES.renew) isDone = false
+    for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, start)])) {
       this.#spans.change(first, last, (span) => {
         if (type === ACK_TYPES.renew) return { ...span, lockEndMs }
-        const next = nextState(span, type, rules)
-        if (next === 'archived' && type !== ACK_TYPES.gap) this.#giveUp(span, type === ACK_TYPES.reject)
-        return { ...span, next, storing: 'due' }
+        // A delivery is not stored, so there is nothing to take back.
+        if (type === ACK_TYPES.unprocessed)
+          return { ...IDLE, state: 'available', deliveryCount: span.deliveryCount - 1 }
+        isDone = false
+        return {
+          ...span,
+          next: this.#nextState(span, type, rules),
+          isRejected: type === ACK_TYPES.reject,
+          storing: 'due',
+        }
       })
     }
     return isDone ? 'done' : 'to be stored'
+  }
+
+  #nextState(
+    span: RecordSpan,
+    type: number,
+    { deliveriesMax, hasDeadLetters }: DeliveryRules,
+  ): NonNullable<Delivery['next']> {
+    if (type === ACK_TYPES.accept) return 'acknowledged'
+    if (type === ACK_TYPES.gap) return 'archived'
+    if (type === ACK_TYPES.release && span.deliveryCount < deliveriesMax) return 'available'
+    this.archivedCount += sizeOf([span])
+    return hasDeadLetters === true ? 'archiving' : 'archived'
   }
 
   #isHeldBy(memberId: string, first: number, last: number): boolean {
@@ -405,85 +277,119 @@ export class InFlightRecords {
 
   /** What is being stored stays as it is: the write decides. */
   #release(isMeant: (span: RecordSpan) => boolean, rules: DeliveryRules): number {
+    const archived: StateBatch[] = []
     let count = 0
     this.#spans.changeAll((span) => {
       if (span.next !== null || !isMeant(span)) return span
-      count += span.last - span.first + 1
-      return this.#released(span, rules)
+      count += sizeOf([span])
+      const next = this.#nextState(span, ACK_TYPES.release, rules)
+      if (next === 'available' || next === 'archiving')
+        return { ...IDLE, state: next, deliveryCount: span.deliveryCount, storing: 'due' }
+      archived.push(stateBatch({ ...span, next }))
+      return IDLE
     })
+    this.#finished.addUnsaved(archived)
     this.#dropFinished()
     return count
   }
 
-  #released(span: RecordSpan, { deliveriesMax }: DeliveryRules): Delivery {
-    const { deliveryCount } = span
-    if (deliveryCount < deliveriesMax) return { ...FREE, deliveryCount, storing: 'due' }
-    this.#giveUp(span, false)
-    return { ...FREE, state: 'archived', deliveryCount, storing: 'due' }
+  /** Records that are finished as soon as their dead letters are stored. The caller writes those, and calls `archive`. */
+  deadRanges({ deliveriesMax }: DeliveryRules): readonly DeadRange[] {
+    const gone = this.#finished.unfinishedIn({ first: this.startOffset, last: this.#spans.start - 1 })
+    const deleted = Array.from(
+      gone.take(DEAD_RANGES_MAX),
+      (range): DeadRange => ({ ...range, deliveryCount: 0, cause: 'deleted' }),
+    )
+    if (deleted.length > 0 || this.#totals.archiving === 0) return deleted
+    const archiving = this.#spans.all.filter(({ state }) => state === 'archiving').slice(0, DEAD_RANGES_MAX)
+    // The cause is not stored. As in Kafka, the next leader infers it from the count.
+    return archiving.map(({ first, last, deliveryCount, isRejected }) => {
+      return {
+        first,
+        last,
+        deliveryCount,
+        cause: isRejected || deliveryCount < deliveriesMax ? 'rejected' : 'exhausted',
+      }
+    })
   }
 
-  #giveUp({ first, last, deliveryCount }: RecordSpan, isRejected: boolean): void {
-    this.#givenUp.push({ first, last, deliveryCount, isRejected })
-  }
-
-  /** What was given up since the last call, also where that is not stored yet. */
-  takeGivenUp(): readonly GivenUp[] {
-    const givenUp = this.#givenUp
-    this.#givenUp = []
-    return givenUp
+  archive(ranges: readonly DeadRange[]): void {
+    const { start } = this.#spans
+    for (const { first, last } of ranges)
+      if (last >= start) this.#spans.change(Math.max(first, start), last, () => IDLE)
+    this.#finished.addUnsaved(ranges.map((range) => stateBatch({ ...IDLE, ...range, next: 'archived' })))
+    this.#dropFinished()
   }
 
   /** Whether there is anything to store. */
   get isUnsaved(): boolean {
-    return this.#storedStart !== this.startOffset || this.#totals.isUnsaved
+    return this.#storedStart !== this.startOffset || this.#totals.isUnsaved || this.#finished.hasUnsaved
+  }
+
+  /** Rises when the index of delayed records changes. Null while it is empty. */
+  get indexVersion(): number | null {
+    return this.#index.ranges.length === 0 ? null : this.#index.version
+  }
+
+  /** It is true only together with the result of a `beginWrite` in the same turn. */
+  indexSnapshot(): DueSnapshot {
+    const deleted =
+      this.startOffset < this.#spans.start ? [{ first: this.startOffset, last: this.#spans.start - 1 }] : []
+    return this.#index.snapshot(this.endOffset, [
+      ...deleted,
+      ...this.#spans.all.filter(({ state }) => state !== 'idle'),
+    ])
   }
 
   /** Returns what has to be stored. The caller writes it and calls `endWrite`. */
   beginWrite(): RecordChanges {
-    assert(!this.#isWriting, 'There is one write at a time')
-    this.#isWriting = true
-    const unfinished = this.#spans.all.findIndex((span) => !isFinal(span.next ?? span.state))
-    const left = unfinished < 0 ? [] : this.#spans.all.slice(unfinished)
-    const startOffset = left[0]?.first ?? this.endOffset
-    const batches = left.filter(({ storing }) => storing === 'due').map(stateBatch)
-    const finished = left.filter((span) => isFinal(span.next ?? span.state))
-    this.#startBeingStored = startOffset
+    assert(this.#write === null, 'There is one write at a time')
+    const finishing = this.#spans.all.filter(isFinishing)
+    let startOffset = this.startOffset
+    for (const { first, last } of finishing)
+      if (first === startOffset) startOffset = this.#finished.unfinishedFrom(last + 1).first
+    const finished = this.#finished.takeUnsaved()
+    const changed = [...finished, ...this.#spans.all.filter(({ storing }) => storing === 'due').map(stateBatch)]
+    const batches = changed
+      .filter(({ lastOffset }) => lastOffset >= startOffset)
+      .sort((a, b) => a.firstOffset - b.firstOffset)
+    const count = this.#finished.count + sizeOf(finishing) - (startOffset - this.startOffset)
+    this.#write = { startOffset, finished }
     this.#spans.changeAll((span) => (span.storing === 'due' ? { ...span, storing: 'under way' } : span))
-    return {
-      startOffset,
-      batches,
-      deliveryCompleteCount: finished.reduce((sum, { first, last }) => sum + last - first + 1, 0),
-    }
+    return { startOffset, batches, deliveryCompleteCount: Math.min(count, COUNT_MAX) }
   }
 
   /** `isStored` is false if the write has failed, or if its outcome is not known. */
   endWrite(isStored: boolean, nowMs: number, rules: DeliveryRules): void {
-    assert(this.#isWriting, 'A write that ends has begun')
-    this.#isWriting = false
-    this.#storedStart = isStored ? this.#startBeingStored : Number.NaN
-    this.#spans.changeAll((span) => {
-      if (span.storing !== 'under way') return span
-      if (isStored) return { ...FREE, state: span.next ?? span.state, deliveryCount: span.deliveryCount }
-      if (span.next === null) return { ...span, storing: 'due' }
-      const held: RecordSpan = { ...span, next: null, storing: 'nothing' }
-      return held.lockEndMs <= nowMs ? this.#released(held, rules) : held
-    })
-    for (const { lockEndMs } of this.#spans.all) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, lockEndMs)
+    assert(this.#write !== null, 'A write that ends has begun')
+    this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
+    if (isStored)
+      this.#finished.add(this.#spans.all.filter((span) => span.storing === 'under way' && isFinishing(span)))
+    else this.#finished.addUnsaved(this.#write.finished)
+    this.#write = null
+    this.#spans.changeAll((span) =>
+      span.storing !== 'under way' ? span : isStored ? asStored(span) : asNotStored(span),
+    )
+    if (!isStored) this.expire(nowMs, rules)
     this.#dropFinished()
   }
 
   #dropFinished(): void {
-    const first = this.#spans.all.find(({ state }) => !isFinal(state))
-    this.#spans.dropBelow(first?.first ?? this.endOffset)
+    this.#spans.dropBelow(this.startOffset)
+    const { start, end } = this.#spans
+    if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
+    // A stored index omits finished records. If a coordinator of an earlier release has dropped some of those, they are read again.
+    const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
+    if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }
 
   /** Checks what must hold, for tests. */
   verify(): void {
     this.#spans.verify()
-    const [first] = this.#spans.all
-    assert(first === undefined || !isFinal(first.state), 'The first record in flight is not finished')
-    for (const { next, lockEndMs } of this.#spans.all) {
-      assert(next !== null || lockEndMs >= this.#firstLockEndMs, 'No lock ends before `expiryMs`')
+    for (const span of this.#spans.all) {
+      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock ends before `expiryMs`')
+      const isUnfinished = this.#finished.unfinishedCount(span) === sizeOf([span])
+      assert(span.state === 'idle' || isUnfinished, 'A record in flight is not finished')
     }
   }
 
@@ -492,22 +398,29 @@ export class InFlightRecords {
   }
 }
 
-function isFinal(state: Delivery['state']): boolean {
-  return state === 'acknowledged' || state === 'archived'
+function sizeOf(ranges: readonly OffsetRange[]): number {
+  return ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0)
 }
 
-function nextState({ deliveryCount }: Delivery, type: number, { deliveriesMax }: DeliveryRules): Delivery['next'] {
-  if (type === ACK_TYPES.accept) return 'acknowledged'
-  return type === ACK_TYPES.release && deliveryCount < deliveriesMax ? 'available' : 'archived'
+/** Whether the records are finished as soon as that is stored. */
+function isFinishing({ next }: Delivery): boolean {
+  return next === 'acknowledged' || next === 'archived'
+}
+
+function asStored(span: RecordSpan): Delivery {
+  const { next, deliveryCount, isRejected } = span
+  if (next === null) return { ...span, storing: 'nothing' }
+  return next === 'available' || next === 'archiving' ? { ...IDLE, state: next, deliveryCount, isRejected } : IDLE
+}
+
+function asNotStored(span: RecordSpan): Delivery {
+  return span.next === null
+    ? { ...span, storing: 'due' }
+    : { ...span, next: null, isRejected: false, storing: 'nothing' }
 }
 
 function stateBatch({ first, last, state, next, deliveryCount }: RecordSpan): StateBatch {
   const stored = next ?? state
-  assert(stored !== 'acquired', 'It is not stored that a record is acquired')
+  assert(stored !== 'acquired' && stored !== 'idle', 'It is not stored that a record is acquired')
   return { firstOffset: first, lastOffset: last, deliveryState: STORED_STATES[stored], deliveryCount }
-}
-
-function storedState(deliveryState: number): keyof typeof STORED_STATES {
-  if (deliveryState === STORED_STATES.acknowledged) return 'acknowledged'
-  return deliveryState === STORED_STATES.archived ? 'archived' : 'available'
 }

@@ -10,8 +10,8 @@ import {
   nextBatchAt,
 } from '@ottla/protocol/records/batch.ts'
 import type { AbortedTransaction } from '../log/segment/transaction-index.ts'
+import type { LogBatch } from './delivery-types.ts'
 import type { Look } from './due-times.ts'
-import type { LogBatch } from './in-flight-records.ts'
 import type { AcquiredRange } from './taking.ts'
 
 /** `parts` are whole batches in the order of their offsets. Ends where `look` has enough. */

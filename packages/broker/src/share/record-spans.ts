@@ -7,8 +7,8 @@
 import { assert } from '@ottla/base/assert.ts'
 import { firstIndex } from '@ottla/base/first-index.ts'
 
-/** `acknowledged` and `archived` are final. `archived`: the record was rejected, given up, or is not in the log. */
-export type DeliveryState = 'available' | 'acquired' | 'acknowledged' | 'archived'
+/** `idle`: the record is not in flight. It is finished, or it waits in the index of delayed records. */
+export type DeliveryState = 'idle' | 'available' | 'acquired' | 'archiving'
 
 export interface Delivery {
   readonly state: DeliveryState
@@ -19,11 +19,24 @@ export interface Delivery {
   /** When the lock of an acquired record ends, in monotonic ms. Infinity in the other states. */
   readonly lockEndMs: number
   /** What an acquired record becomes when that is stored. */
-  readonly next: Exclude<DeliveryState, 'acquired'> | null
+  readonly next: 'available' | 'archiving' | 'acknowledged' | 'archived' | null
+  /** Whether a consumer's rejection is the reason for archiving the record. */
+  readonly isRejected: boolean
   /** Whether the state, or the next one, has to be stored, or a write of it is under way. */
   readonly storing: 'nothing' | 'due' | 'under way'
   /** Of available records: none of them is due earlier, in wall ms. -Infinity if nothing is known of it, and in the other states. */
   readonly dueMs: number
+}
+
+export const IDLE: Delivery = {
+  state: 'idle',
+  deliveryCount: 0,
+  memberId: null,
+  lockEndMs: Infinity,
+  next: null,
+  isRejected: false,
+  storing: 'nothing',
+  dueMs: -Infinity,
 }
 
 export interface RecordSpan extends Delivery {
@@ -142,6 +155,7 @@ function isSame(a: Delivery, b: Delivery): boolean {
     a.memberId === b.memberId &&
     a.lockEndMs === b.lockEndMs &&
     a.next === b.next &&
+    a.isRejected === b.isRejected &&
     a.storing === b.storing &&
     a.dueMs === b.dueMs
   )

@@ -4,10 +4,14 @@ import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
 
 export class ShareCounters {
   /** Records by what their consumers have said. */
-  readonly acknowledged = { accept: 0, release: 0, reject: 0, renew: 0 }
+  readonly acknowledged = { accept: 0, release: 0, reject: 0, renew: 0, unprocessed: 0 }
   /** Records whose consumer has said nothing in time. */
   lockTimeouts = 0
-  /** Records that were written to a topic for dead letters, and those that could not be. */
+  /** Unfinished records that retention or DeleteRecords has removed. */
+  deletedUnfinished = 0
+  /** How often a share partition has stopped reading new records, because too many unfinished ones are scattered in it. */
+  stalls = 0
+  /** Dead letters that were written, and those in writes that failed and are retried. */
   readonly deadLetters = { written: 0, failed: 0 }
   /** From the first fetch of a group to the state of a partition. */
   readonly loadMs = new Histogram()
@@ -29,6 +33,7 @@ export class ShareCounters {
       else if (type === ACK_TYPES.release) this.acknowledged.release += size
       else if (type === ACK_TYPES.reject) this.acknowledged.reject += size
       else if (type === ACK_TYPES.renew) this.acknowledged.renew += size
+      else if (type === ACK_TYPES.unprocessed) this.acknowledged.unprocessed += size
     }
   }
 }

@@ -20,7 +20,7 @@ import {
   type WhenFull,
 } from '../log/read-lease.ts'
 import type { WithProbes } from '../probes/probes.ts'
-import type { LogBatch } from './in-flight-records.ts'
+import type { LogBatch } from './delivery-types.ts'
 import { batchesWith, endOf, logBatches } from './log-batches.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartition, ShareRead } from './share-partition.ts'
@@ -28,6 +28,8 @@ import type { AcquiredRange } from './taking.ts'
 
 /** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
 const GRANT_DIVISOR = 4
+/** A read covers so many offsets beyond the records that the consumer takes: some may be delayed, or have no record. */
+const READ_AHEAD_OFFSETS = 1_000
 
 export interface ShareFetchRequest {
   readonly memberId: string
@@ -148,7 +150,7 @@ export class ShareFetchOperation {
     for (const from of this.#request.partitions) {
       const read = from.beginRead(this.#wake)
       if (read === null) continue
-      if (refusal(from) === null && !this.#failed.has(from)) begun.push({ ...read, from })
+      if (refusal(from) === null && !this.#failed.has(from)) begun.push({ ...this.#bounded(read), from })
       else from.endRead()
     }
     try {
@@ -163,6 +165,15 @@ export class ShareFetchOperation {
       return this.#drop()
     } finally {
       for (const { from } of begun) from.endRead()
+    }
+  }
+
+  /** A consumer that takes one record must not cause a read of megabytes, unless it waits for that many bytes. */
+  #bounded({ offset, maxOffset }: ShareRead): ShareRead {
+    const { minBytes, recordsMax } = this.#request
+    return {
+      offset,
+      maxOffset: Math.min(maxOffset, minBytes > 1 ? Infinity : offset + recordsMax + READ_AHEAD_OFFSETS),
     }
   }
 

@@ -9,35 +9,33 @@
  * consumers have are available again there.
  */
 import { deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition, Reader } from '../partition/partition.ts'
-import type { WithProbes } from '../probes/probes.ts'
 import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
+import { clientError, errorOf, FINAL_ERRORS } from './coordinator-errors.ts'
+import { DeadLetterWrites } from './dead-letter-writes.ts'
 import type { DeadLetters } from './dead-letters.ts'
+import type { BatchesRead, RecordCounts } from './delivery-types.ts'
+import { encodeDueIndex } from './due-index.ts'
 import type { DueTimes, Look } from './due-times.ts'
 import { FetchTurns } from './fetch-turns.ts'
-import { type BatchesRead, InFlightRecords, type RecordCounts } from './in-flight-records.ts'
-import { initialOffset } from './initial-offset.ts'
+import type { InFlightRecords } from './in-flight-records.ts'
 import type { ShareCounters } from './share-counters.ts'
-import type { SharePartitionId, SharePersister } from './share-persister.ts'
-import type { ShareSettings } from './share-settings.ts'
+import type { SharePartitionId } from './share-persister.ts'
+import { readStoredState, type StoredStateOptions } from './stored-state.ts'
 import type { AcquiredRange, Acquisition } from './taking.ts'
 
-export interface SharePartitionOptions extends WithProbes {
-  readonly id: SharePartitionId
-  readonly partition: Partition
-  readonly persister: SharePersister
-  readonly settings: () => ShareSettings
+export interface SharePartitionOptions extends StoredStateOptions {
   /** `share.delivery.delay.ms` of the topic. */
   readonly delayMs: () => number
   readonly dueTimes: DueTimes
   readonly counters: ShareCounters
   readonly deadLetters: Pick<DeadLetters, 'write'>
-  readonly clock: Clock
   readonly timers: Timers
+  readonly logger: Logger
   /** Settles when the share partition before this one has ended its last write. */
   readonly after: Promise<unknown>
   /** Called once. From now on every request gets the error. */
@@ -53,40 +51,10 @@ export interface ShareRead {
 
 /** Delayed records are due by the wall clock. If somebody sets it, that is noticed after this time. */
 const CLOCK_CHECK_MS = 60_000
-
-/** Errors of a write after which the state in memory is worth nothing. */
-const FINAL_ERRORS: ReadonlySet<ErrorName> = new Set([
-  'FENCED_LEADER_EPOCH',
-  'FENCED_STATE_EPOCH',
-  'GROUP_ID_NOT_FOUND',
-  // An operator has deleted the state.
-  'INVALID_REQUEST',
-  'UNKNOWN_TOPIC_OR_PARTITION',
-])
-
-function errorOf(error: unknown): ErrorName {
-  if (error instanceof ProtocolError) return error.error
-  throw error
-}
-
-/** What clients hear of an error of the share coordinator. As in Kafka. */
-function toldError(error: ErrorName): ErrorName {
-  switch (error) {
-    case 'NOT_COORDINATOR':
-    case 'COORDINATOR_NOT_AVAILABLE':
-    case 'COORDINATOR_LOAD_IN_PROGRESS':
-      return 'COORDINATOR_NOT_AVAILABLE'
-    case 'FENCED_LEADER_EPOCH':
-    case 'FENCED_STATE_EPOCH':
-      return 'NOT_LEADER_OR_FOLLOWER'
-    case 'GROUP_ID_NOT_FOUND':
-    case 'KAFKA_STORAGE_ERROR':
-    case 'UNKNOWN_TOPIC_OR_PARTITION':
-      return error
-    default:
-      return 'UNKNOWN_SERVER_ERROR'
-  }
-}
+/** A changed index of delayed records is stored after this time, or after 1 ms for each 20 bytes of the last one if that is longer. */
+const INDEX_INTERVAL_MS = 1_000
+const INDEX_BYTES_PER_MS = 20
+const WRITE_RETRY_MS = 1_000
 
 export class SharePartition implements PartitionListener {
   readonly id: SharePartitionId
@@ -97,13 +65,14 @@ export class SharePartition implements PartitionListener {
   #stateEpoch = -1
   #leaderEpoch: number
   #error: ErrorName | null = null
-  /** Records that were rejected, or delivered too often, since this was made. */
-  givenUpCount = 0
   /** The write under way, or the last one. */
   lastWrite: Promise<unknown> = Promise.resolve()
   #isWriting = false
   #isWriteAsked = false
   #isLeaving = false
+  #isStalled = false
+  /** When a failed write is retried, in monotonic ms, unless another change causes a write before. */
+  #retryMs = Infinity
   #isBeingCompared = false
   /** Acknowledgements that the next write answers. */
   #answers: ((error: ErrorName | null) => void)[] = []
@@ -113,7 +82,10 @@ export class SharePartition implements PartitionListener {
   #expiry: { readonly atMs: number; readonly timer: Timer } | null = null
   /** By which the times of delayed records were found. */
   #delayMs: number
+  /** The index of delayed records that was written last, and the monotonic time from which the next one may be. */
+  #savedIndex = { version: -1, nextMs: 0 }
   readonly #turns: FetchTurns
+  readonly #letters: DeadLetterWrites
 
   constructor(options: SharePartitionOptions) {
     this.id = options.id
@@ -122,6 +94,17 @@ export class SharePartition implements PartitionListener {
     this.#leaderEpoch = options.partition.leaderEpoch
     this.#delayMs = options.delayMs()
     this.#turns = new FetchTurns({ hasRecords: () => this.#hasRecords })
+    this.#letters = new DeadLetterWrites({
+      ...options,
+      source: this,
+      pending: () => this.#records?.deadRanges(options.settings()) ?? [],
+      onEnded: (stored) => {
+        this.#records!.archive(stored)
+        this.#changed()
+        this.#turns.more()
+        if (this.#isLeaving) this.leave()
+      },
+    })
     this.partition.addListener(this)
     void this.#load()
   }
@@ -133,6 +116,11 @@ export class SharePartition implements PartitionListener {
 
   get counts(): RecordCounts {
     return this.#records?.counts ?? { locked: 0, waiting: 0, delayed: 0 }
+  }
+
+  /** Records that were rejected, reached the delivery limit, or were deleted unfinished, since the state was loaded. */
+  get givenUpCount(): number {
+    return this.#records?.archivedCount ?? 0
   }
 
   /** How many spans of neighbouring records are in flight. */
@@ -149,41 +137,23 @@ export class SharePartition implements PartitionListener {
     const beganMs = clock.monotonicMs()
     await this.#options.after
     probes?.reach('share.load-begun')
-    const loaded = await this.#read().catch(errorOf)
+    const read = await readStoredState(this.#options, { leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs }).catch(
+      errorOf,
+    )
     if (this.#error !== null) return
-    if (typeof loaded === 'string') return this.#end(toldError(loaded))
+    if (typeof read === 'string') return this.#end(clientError(read))
+    const { records: loaded, stateEpoch } = read
+    this.#stateEpoch = stateEpoch
     // A leader that takes over would find another start, and the records in between would be lost.
     const error = loaded.isUnsaved ? await this.#write(loaded) : null
     if (this.#error !== null) return
-    if (error !== null) return this.#end(toldError(error))
+    if (error !== null) return this.#end(clientError(error))
     this.#records = loaded
     probes?.reach('share.state-loaded')
     counters.loadMs.record(clock.monotonicMs() - beganMs)
     if (this.#isLeaving) return this.close()
     this.wake()
-  }
-
-  async #read(): Promise<InFlightRecords> {
-    const { persister, settings, clock, probes } = this.#options
-    const { id, partition } = this
-    const spansMax = probes?.knob('share.spans-max')
-    const { stateEpoch, startOffset, writerEpoch, batches } = await persister.read(id, this.#leaderEpoch)
-    this.#stateEpoch = stateEpoch
-    probes?.reach('share.state-read')
-    if (startOffset < 0) {
-      const found = await initialOffset(partition, settings().offsetReset, clock)
-      return new InFlightRecords({ startOffset: found, batches }, { isStored: false, spansMax })
-    }
-    const { logEndOffset, log } = partition
-    const end = log.leaderEpochs.endOffsetFor(writerEpoch, logEndOffset)?.endOffset ?? logEndOffset
-    const isWhole = startOffset <= end && batches.every(({ lastOffset }) => lastOffset < end)
-    if (isWhole) return new InFlightRecords({ startOffset, batches }, { spansMax })
-    // An unclean election has lost records. Others have their offsets, or will get them, and nobody has seen those.
-    const left = batches.filter(({ firstOffset }) => firstOffset < end)
-    const cut = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
-    const start = Math.min(startOffset, end)
-    await persister.initialize(id, { stateEpoch, startOffset: start })
-    return new InFlightRecords({ startOffset: start, batches: cut }, { isStored: false, spansMax })
+    this.#changed()
   }
 
   /** Called by the partition when there are more records, or when another broker leads. */
@@ -199,9 +169,22 @@ export class SharePartition implements PartitionListener {
     if (!hasLedSince || isOffline) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
     if (this.#records === null || logStartOffset <= this.#records.startOffset) return
-    this.#options.probes?.reach('share.log-start-passed')
-    this.#records.logStartsAt(logStartOffset)
+    const { probes, settings, counters, logger } = this.#options
+    probes?.reach('share.log-start-passed')
+    const records = this.#records.logStartsAt(logStartOffset, settings())
+    counters.deletedUnfinished += records
+    if (records > 0) {
+      probes?.reach('share.deletion-reported')
+      logger.warn(
+        'Records were deleted before a share group finished them. Unless DeleteRecords was meant to, raise retention.ms and retention.bytes of the topic above its longest delay and backlog',
+        { ...this.#logFields, records, logStartOffset },
+      )
+    }
     this.#changed()
+  }
+
+  get #logFields() {
+    return { group: this.id.groupId, topic: this.partition.topicName, partition: this.partition.index }
   }
 
   /** Calls `wake` when it is the fetch's turn to look again. */
@@ -224,8 +207,8 @@ export class SharePartition implements PartitionListener {
     if (!this.#turns.begin(wake)) return null
     this.#readSinceMs = this.#options.clock.monotonicMs()
     const nowMs = this.#options.clock.wallMs()
-    const offset = this.#records!.nextOffset(nowMs)
-    return { offset, maxOffset: this.#records!.nextDelayed(offset, nowMs) }
+    const offset = this.#records!.nextOffset(nowMs, this.#options.settings())
+    return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
 
   /** Finds what is due, at this wall time, of the batches that were read for a consumer. */
@@ -249,18 +232,21 @@ export class SharePartition implements PartitionListener {
     const records = this.#records
     if (this.#error !== null || records === null) return false
     const nowMs = this.#options.clock.wallMs()
-    const mayAcquire = records.mayAcquire(this.#options.settings(), nowMs)
-    return mayAcquire && records.nextOffset(nowMs) < this.partition.readableEnd(this.reader)
+    const rules = this.#options.settings()
+    return (
+      records.mayAcquire(rules, nowMs) && records.nextOffset(nowMs, rules) < this.partition.readableEnd(this.reader)
+    )
   }
 
   acquire(read: BatchesRead, wanted: Omit<Acquisition, 'lockEndMs'>): readonly AcquiredRange[] {
+    // Deleted records must not pass for a gap that compaction has left.
+    this.changed()
     if (this.#error !== null) return []
     const settings = this.#options.settings()
     const lockEndMs = this.#options.clock.monotonicMs() + settings.lockMs
     const acquired = this.#records!.acquire(read, { ...wanted, lockEndMs }, settings)
     for (const { first, last } of acquired) this.#options.counters.rangeRecords.record(last - first + 1)
     if (acquired.length > 0) this.#options.probes?.reach('share.records-acquired')
-    if (this.#records!.isFull) this.#options.probes?.reach('share.spans-full')
     this.#changed()
     return acquired
   }
@@ -280,6 +266,10 @@ export class SharePartition implements PartitionListener {
     }
     if (isRenewal) this.#options.probes?.reach('share.lock-renewed')
     for (const batch of batches) this.#options.counters.count(batch)
+    if (batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(ACK_TYPES.unprocessed))) {
+      this.#options.probes?.reach('share.records-returned')
+      this.#turns.more()
+    }
     if (result === 'done') return null
     const { promise, resolve } = deferred<ErrorName | null>()
     this.#answers.push(resolve)
@@ -310,7 +300,9 @@ export class SharePartition implements PartitionListener {
   /** No consumer of the group is here any more: ends when all is stored, unless `stay` is called before. */
   leave(): void {
     this.#isLeaving = true
-    if (!this.#isWriting && this.#records?.isUnsaved !== true) this.close()
+    if (this.#isWriting || this.#letters.isWriting) return
+    if (this.#isUnsaved) this.#changed()
+    else this.close()
   }
 
   stay(): void {
@@ -322,9 +314,14 @@ export class SharePartition implements PartitionListener {
   }
 
   #changed(): void {
+    if (this.#error !== null) return
+    this.#letters.check()
+    this.#checkStall()
+    if (!this.#isWriteAsked && !this.#isWriting && this.#isUnsaved) this.#storeSoon()
     this.#setExpiry()
-    if (this.#isWriteAsked || this.#isWriting || this.#error !== null) return
-    if (this.#records?.isUnsaved !== true) return
+  }
+
+  #storeSoon(): void {
     this.#isWriteAsked = true
     // All acknowledgements of this turn go into one write.
     this.#options.timers.soon(() => {
@@ -333,17 +330,49 @@ export class SharePartition implements PartitionListener {
     })
   }
 
+  #checkStall(): void {
+    const wasStalled = this.#isStalled
+    this.#isStalled = this.#records?.isFull === true
+    if (wasStalled || !this.#isStalled) return
+    this.#options.counters.stalls++
+    this.#options.logger.warn(
+      'A share group reads no new records of a partition until some delayed ones are finished: too many are scattered in it. Add partitions, or give delayed records a topic of their own',
+      this.#logFields,
+    )
+  }
+
+  get #isUnsaved(): boolean {
+    return this.#records?.isUnsaved === true || this.#indexWriteMs <= this.#options.clock.monotonicMs()
+  }
+
+  /** When the index of delayed records has to be stored, in monotonic ms. Infinity if it has not changed. */
+  get #indexWriteMs(): number {
+    const version = this.#records?.indexVersion ?? null
+    if (version === null || version === this.#savedIndex.version) return Infinity
+    return this.#isLeaving ? 0 : this.#savedIndex.nextMs
+  }
+
+  /** Null unless it is time to store it. If the write fails, the previous index stays until the next change: it is still true. */
+  #takeIndex(records: InFlightRecords): Buffer | null {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#indexWriteMs > nowMs) return null
+    const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs })
+    const nextMs = nowMs + Math.max(INDEX_INTERVAL_MS, bytes.length / INDEX_BYTES_PER_MS)
+    this.#savedIndex = { version: records.indexVersion!, nextMs }
+    return bytes
+  }
+
   async #store(records: InFlightRecords): Promise<void> {
     const answers = this.#answers
     this.#answers = []
     const error = await this.#write(records)
-    for (const answer of answers) answer(error && toldError(error))
-    if (error !== null && FINAL_ERRORS.has(error)) return this.#end(toldError(error))
-    const isDone = error !== null || !records.isUnsaved
-    if (this.#isLeaving && isDone && this.#answers.length === 0) return this.close()
-    // After an error the next acknowledgement or fetch, or a lock that ends, stores all that is due.
+    for (const answer of answers) answer(error && clientError(error))
+    if (error !== null && FINAL_ERRORS.has(error)) return this.#end(clientError(error))
     if (error === null || this.#answers.length > 0) this.#changed()
-    else this.#setExpiry()
+    else this.#retryMs = this.#options.clock.monotonicMs() + WRITE_RETRY_MS
+    const isDone = error !== null || (!this.#isUnsaved && !this.#letters.isWriting)
+    if (this.#isLeaving && isDone && this.#answers.length === 0) return this.close()
+    this.#setExpiry()
     this.#turns.more()
   }
 
@@ -351,15 +380,10 @@ export class SharePartition implements PartitionListener {
     const { persister, clock, settings, probes } = this.#options
     probes?.reach('share.write-begun')
     this.#isWriting = true
+    this.#retryMs = Infinity
     const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
-    const changes = { ...epochs, ...records.beginWrite() }
-    const givenUp = records.takeGivenUp()
-    this.givenUpCount += givenUp.reduce((sum, { first, last }) => sum + last - first + 1, 0)
-    // First the dead letters: if this broker dies in between, the next leader writes them again.
-    const told = givenUp.length === 0 ? null : this.#options.deadLetters.write(this, givenUp)
-    const write = (
-      told === null ? persister.write(this.id, changes) : told.then(() => persister.write(this.id, changes))
-    ).then(() => null, errorOf)
+    const changes = { ...epochs, ...records.beginWrite(), dueIndex: this.#takeIndex(records) }
+    const write = persister.write(this.id, changes).then(() => null, errorOf)
     this.lastWrite = write
     const error = await write
     probes?.reach(error === null ? 'share.write-stored' : 'share.write-failed')
@@ -368,7 +392,7 @@ export class SharePartition implements PartitionListener {
     return error
   }
 
-  /** One timer for all locks and delayed records: at the earliest time at which a lock may end, or a record may be due. */
+  /** One timer, for the earliest time at which a lock may end, a record may be due, or something has to be stored. */
   #setExpiry(): void {
     const atMs = this.#error === null ? this.#nextChangeMs : Infinity
     if (this.#expiry !== null && this.#expiry.atMs <= atMs) return
@@ -377,8 +401,9 @@ export class SharePartition implements PartitionListener {
     if (atMs === Infinity) return
     const timer = this.#options.timers.after(atMs - this.#options.clock.monotonicMs(), () => {
       this.#expiry = null
+      this.#retryMs = Infinity
       this.#expire()
-      this.#setExpiry()
+      this.#changed()
       this.#turns.more()
     })
     this.#expiry = { atMs, timer }
@@ -392,6 +417,9 @@ export class SharePartition implements PartitionListener {
     const dueInMs = records.nextDueMs(wallMs) - wallMs
     return Math.min(
       records.expiryMs,
+      this.#retryMs,
+      // The end of a write sets the timer again.
+      this.#isWriting || this.#isWriteAsked ? Infinity : this.#indexWriteMs,
       dueInMs === Infinity ? Infinity : clock.monotonicMs() + Math.min(dueInMs, CLOCK_CHECK_MS),
     )
   }
@@ -414,7 +442,7 @@ export class SharePartition implements PartitionListener {
     if (this.#error !== null) return
     this.#error = error
     this.partition.removeListener(this)
-    this.#setExpiry()
+    this.#letters.stop()
     this.#expiry?.timer.cancel()
     for (const answer of this.#answers) answer(error)
     this.#answers = []

@@ -1,5 +1,6 @@
 /** The share partitions of this broker, by group. Each is made by the first fetch that names it, and goes with its last consumer. */
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -20,6 +21,7 @@ export interface SharePartitionsOptions extends WithProbes {
   readonly counters: ShareCounters
   readonly clock: Clock
   readonly timers: Timers
+  readonly logger: Logger
 }
 
 export class SharePartitions {
@@ -47,7 +49,7 @@ export class SharePartitions {
     }
     known?.close()
     const key = `${topicId}:${index}`
-    const { persister, settings, delayMs, deadLetters, counters, clock, timers, probes } = this.#options
+    const { persister, settings, delayMs, deadLetters, counters, clock, timers, logger, probes } = this.#options
     const opened = new SharePartition({
       id: { groupId, topicId, partition: index },
       partition,
@@ -59,6 +61,7 @@ export class SharePartitions {
       deadLetters,
       clock,
       timers,
+      logger,
       probes,
       after: this.#lastWrites.get(`${groupId} ${key}`) ?? Promise.resolve(),
       onEnded: (ended) => this.#ended(ended, key),

@@ -2,7 +2,7 @@
  * The port to the share coordinator, which stores the state of share partitions: Kafka's ReadShareGroupState and
  * WriteShareGroupState. The port finds the coordinator, and tries again while it moves or loads. It rejects with ProtocolError.
  */
-import type { RecordChanges, StoredRecords } from './in-flight-records.ts'
+import type { RecordChanges, StoredRecords } from './delivery-types.ts'
 
 /** A partition of a topic as one share group sees it. */
 export interface SharePartitionId {
@@ -18,11 +18,15 @@ export interface StoredSharePartition extends StoredRecords {
   readonly startOffset: number
   /** The epoch of the leader that has written the start. −1 if that is not known. */
   readonly writerEpoch: number
+  /** The last index of delayed records that was written (due-index.ts). */
+  readonly dueIndex?: Buffer | null
 }
 
 export interface ShareStateWrite extends RecordChanges {
   readonly stateEpoch: number
   readonly leaderEpoch: number
+  /** Null keeps the stored one. */
+  readonly dueIndex?: Buffer | null
 }
 
 export interface SharePersister {

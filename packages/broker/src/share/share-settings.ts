@@ -3,7 +3,7 @@ import { groupValue } from '../config/resource-config.ts'
 import { GROUP_RESOURCE_KEYS } from '../config/tables.ts'
 import type { BrokerConfig } from '../config.ts'
 import { dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
-import type { DeliveryRules } from './in-flight-records.ts'
+import type { DeliveryRules } from './delivery-types.ts'
 
 export interface ShareSettings extends DeliveryRules {
   /** How long a consumer has a record before others get it, in ms. */
@@ -14,7 +14,7 @@ export interface ShareSettings extends DeliveryRules {
   readonly isReadCommitted: boolean
   /** The topic that gets the records that are given up; empty if there is none. */
   readonly deadLetterTopic: string
-  /** Whether dead letters have the keys and values of their records. */
+  /** Whether dead letters have the keys, values and headers of their records. */
   readonly copiesDeadLetters: boolean
   /** Where a group begins: `latest`, `earliest`, or with the records of the last so many ms. */
   readonly offsetReset: 'latest' | 'earliest' | number
@@ -30,6 +30,7 @@ export function shareSettings(image: MetadataImage, config: BrokerConfig, groupI
     lockMs: Number(text('share.record.lock.duration.ms')),
     isReadCommitted: text('share.isolation.level') === 'read_committed',
     deadLetterTopic: text('errors.deadletterqueue.topic.name'),
+    hasDeadLetters: text('errors.deadletterqueue.topic.name') !== '',
     copiesDeadLetters: text('errors.deadletterqueue.copy.record.enable') === 'true',
     offsetReset: offsetReset(text('share.auto.offset.reset')),
   }

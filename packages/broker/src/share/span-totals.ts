@@ -1,39 +1,35 @@
-/** Sums of the spans of a share partition, which are made once after each change: there may be tens of thousands of spans. Pure. */
-import type { RecordSpans } from './record-spans.ts'
+/** Sums of the spans of a share partition, which are computed once after each change: there may be thousands of spans. Pure. */
+import type { RecordSpan, RecordSpans } from './record-spans.ts'
 
 export interface SpanTotals {
   /** Of the spans when they were summed up. */
   readonly version: number
-  /** The records that are due, as far as is known, and not finished. */
+  /** The records that are not idle. */
   readonly inFlight: number
   /** Those of them that a consumer has. */
   readonly locked: number
-  readonly delayed: number
-  /** The spans of records that are due and not finished. */
+  /** Those of them that wait for their dead letter. */
+  readonly archiving: number
   readonly spansInFlight: number
-  /** The first available record that no time is known of; null if there is none. */
-  readonly firstFree: number | null
-  /** The earliest time at which delayed records may be due, in wall ms. Infinity if there are none. */
-  readonly firstDueMs: number
+  /** Ascending. */
+  readonly available: readonly RecordSpan[]
   /** Whether a state has to be stored. */
   readonly isUnsaved: boolean
 }
 
 export function totalsOf({ all, version }: RecordSpans): SpanTotals {
-  let [inFlight, locked, delayed, spansInFlight, firstDueMs, isUnsaved] = [0, 0, 0, 0, Infinity, false]
-  let firstFree: number | null = null
-  for (const { first, last, state, dueMs, storing } of all) {
+  let [inFlight, locked, archiving, spansInFlight, isUnsaved] = [0, 0, 0, 0, false]
+  const available: RecordSpan[] = []
+  for (const span of all) {
+    const { first, last, state, storing } = span
+    if (state === 'idle') continue
     const size = last - first + 1
+    inFlight += size
+    spansInFlight++
     if (storing === 'due') isUnsaved = true
     if (state === 'acquired') locked += size
-    if (dueMs > -Infinity) {
-      delayed += size
-      firstDueMs = Math.min(firstDueMs, dueMs)
-    } else if (state === 'available' || state === 'acquired') {
-      inFlight += size
-      spansInFlight++
-    }
-    if (state === 'available' && dueMs === -Infinity) firstFree ??= first
+    else if (state === 'available') available.push(span)
+    else archiving += size
   }
-  return { version, inFlight, locked, delayed, spansInFlight, firstFree, firstDueMs, isUnsaved }
+  return { version, inFlight, locked, archiving, spansInFlight, available, isUnsaved }
 }

@@ -1,6 +1,6 @@
 /** A share coordinator in memory, whose writes a test can hold and refuse. */
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { StoredRecords } from '../share/in-flight-records.ts'
+import type { StoredRecords } from '../share/delivery-types.ts'
 import type {
   SharePartitionId,
   SharePersister,
@@ -36,7 +36,14 @@ export class ShareStates implements SharePersister {
     if (write.leaderEpoch < state.leaderEpoch) throw new ProtocolError('FENCED_LEADER_EPOCH')
     if (write.stateEpoch < state.stateEpoch) throw new ProtocolError('FENCED_STATE_EPOCH')
     const { leaderEpoch } = write
-    this.#states.set(textOf(id), { ...state, ...mergedRecords(state, write), leaderEpoch, writerEpoch: leaderEpoch })
+    const dueIndex = write.dueIndex ?? state.dueIndex
+    this.#states.set(textOf(id), {
+      ...state,
+      ...mergedRecords(state, write),
+      leaderEpoch,
+      writerEpoch: leaderEpoch,
+      ...(dueIndex && { dueIndex }),
+    })
   }
 
   of(id: SharePartitionId): (StoredSharePartition & { readonly leaderEpoch: number }) | undefined {
@@ -65,7 +72,7 @@ export function mergedRecords(stored: StoredRecords, changes: StoredRecords): St
       if (before === undefined || rank(now) > rank(before)) byOffset.set(offset, now)
     }
   }
-  const { startOffset } = changes
+  const startOffset = Math.max(stored.startOffset, changes.startOffset)
   const batches = [...byOffset.values()].filter(({ firstOffset }) => firstOffset >= startOffset)
   return { startOffset, batches: batches.sort((a, b) => a.firstOffset - b.firstOffset) }
 }

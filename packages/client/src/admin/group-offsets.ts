@@ -19,13 +19,13 @@ import { listOffsets, type OffsetSpec, startOffsets } from '../offsets.ts'
 import { isRetriable, withRetries } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, errorOf, groupBounds } from './call.ts'
 import { checkList } from './forms.ts'
-import { alterShareOffsets, deleteShareOffsets, listShareOffsets } from './share-group-offsets.ts'
+import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffsets } from './share-group-offsets.ts'
 import { describeTopics } from './topics.ts'
 
 export interface GroupOffset extends CommittedOffset {
   /** Of the partition; −1 if it does not exist or has no leader. */
   readonly endOffset: number
-  /** How many records between the two offsets are still in the log; −1 if the end is unknown. */
+  /** How many records between the two offsets are still in the log, without those that a share group has finished; −1 if the end is unknown. */
   readonly lag: number
 }
 
@@ -51,7 +51,8 @@ export async function listGroupOffsets(
   const own = await retried(client, options, () =>
     fetchOnce(coordinator, { partitions: null, identity: null, ...abortOf(options) }),
   )
-  const committed = own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
+  const committed: readonly (CommittedOffset & { readonly lag?: number })[] =
+    own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
   const ends = await endOffsets(client, committed, options)
   const behind = committed.filter((row) => (ends.get(partitionKey(row)) ?? -1) > row.offset)
   const queries = behind.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
@@ -62,7 +63,8 @@ export async function listGroupOffsets(
     .map((row) => {
       const endOffset = ends.get(partitionKey(row)) ?? -1
       const next = Math.max(row.offset, beginnings.get(partitionKey(row)) ?? 0)
-      return { ...row, endOffset, lag: endOffset < 0 ? -1 : Math.max(0, endOffset - next) }
+      const inLog = endOffset < 0 ? -1 : Math.max(0, endOffset - next)
+      return { ...row, endOffset, lag: row.lag === undefined || row.lag < 0 ? inLog : Math.min(row.lag, inLog) }
     })
     .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
 }
@@ -91,7 +93,8 @@ export async function endOffsets(
 }
 
 /**
- * Sets committed offsets of a group. It must have no members. If it does not exist, it is created. Rejects with RangeError for a negative offset, such
+ * Sets committed offsets of a group. It must have no members. If it does not exist, it is created: as a share group if it has a setting `share.…`,
+ * otherwise as a consumer group. Rejects with RangeError for a negative offset, such
  * as the −1 of `listOffsets` where all records are older than the time: `resetGroupOffsets` continues at the end there.
  */
 export async function alterGroupOffsets(
@@ -102,6 +105,14 @@ export async function alterGroupOffsets(
   checkList('alterGroupOffsets', offsets)
   checkOffsets(offsets, groupId)
   const coordinator = new Coordinator(client, groupId)
+  if (await hasShareSettings(client, coordinator, options)) {
+    const altered = await alterShareOffsets(coordinator, offsets, options).catch((error: unknown) => {
+      // A group of another type has this id.
+      if (error instanceof ProtocolError && error.error === 'GROUP_ID_NOT_FOUND') return null
+      throw error
+    })
+    if (altered !== null) return altered
+  }
   const outcomes = await retried(client, options, () =>
     commitOnce(coordinator, { offsets, identity: null, ...abortOf(options) }),
   )

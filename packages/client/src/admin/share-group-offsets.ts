@@ -6,21 +6,25 @@ import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-shar
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Client } from '../client.ts'
 import { byTopic, type GroupPartition, partitionKey } from '../consumer/group/membership.ts'
 import type { CommittedOffset, NewOffset } from '../consumer/group/offset-requests.ts'
 import type { Coordinator } from '../coordinator.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { type AdminOptions, errorOf, groupBounds } from './call.ts'
+import { describeConfigs } from './configs.ts'
 
 interface Outcome extends GroupPartition {
   readonly error: ProtocolError | null
 }
 
+interface ShareOffset extends CommittedOffset {
+  /** The records that are not finished; −1 if the broker does not know. */
+  readonly lag: number
+}
+
 /** Null if there is no share group with this id, or if the broker has none. */
-export async function listShareOffsets(
-  coordinator: Coordinator,
-  options: AdminOptions,
-): Promise<CommittedOffset[] | null> {
+export async function listShareOffsets(coordinator: Coordinator, options: AdminOptions): Promise<ShareOffset[] | null> {
   const groupId = coordinator.key
   try {
     const { groups } = await coordinator.ask({
@@ -36,12 +40,29 @@ export async function listShareOffsets(
     return topics.flatMap(({ topicName: topic, partitions }) =>
       partitions
         .filter(({ startOffset }) => startOffset >= 0)
-        .map(({ partitionIndex: partition, startOffset: offset, leaderEpoch }) => {
-          return { topic, partition, offset, leaderEpoch, metadata: '' }
+        .map(({ partitionIndex: partition, startOffset: offset, leaderEpoch, lag }) => {
+          return { topic, partition, offset, leaderEpoch, metadata: '', lag }
         }),
     )
   } catch (error) {
     if (error instanceof UnsupportedVersionError) return null
+    throw error
+  }
+}
+
+/** That is the only sign of a share group that has had no member yet. False if the client may not read the group's settings. */
+export async function hasShareSettings(
+  client: Client,
+  coordinator: Coordinator,
+  options: AdminOptions,
+): Promise<boolean> {
+  try {
+    // Brokers without share groups may not know settings of groups either.
+    if ((await listShareOffsets(coordinator, options)) === null) return false
+    const [described] = await describeConfigs(client, [{ type: 'group', name: coordinator.key }], options)
+    return described!.entries.some(({ name, source }) => source === 'group' && name.startsWith('share.'))
+  } catch (error) {
+    if (error instanceof ProtocolError || error instanceof UnsupportedVersionError) return false
     throw error
   }
 }

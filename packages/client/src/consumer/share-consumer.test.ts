@@ -63,9 +63,10 @@ async function world() {
     const whole = refusal !== null && 'whole' in refusal ? errorCode(refusal.whole) : 0
     return { ...answered, errorCode: whole, responses: [{ topicId: TOPIC_ID, partitions }] }
   })
-  const consumer = ShareConsumer.join(await open(), { group: 'g', topics: ['t'] })
+  const client = await open()
+  const consumer = ShareConsumer.join(client, { group: 'g', topics: ['t'] })
   const records = consumer.records()
-  const next = async (): Promise<ShareRecord> => (await settled(time, records.next(), 2_000)).value as ShareRecord
+  const next = async (): Promise<ShareRecord> => (await settled(time, records.next(), 800)).value as ShareRecord
   const answer = async (refusal: Refusal): Promise<void> => {
     held.shift()!.resolve(refusal)
     await time.settle()
@@ -74,7 +75,7 @@ async function world() {
     for (const one of held) one.resolve(null)
     await settled(time, consumer.leave(), 6_000)
   }
-  return { time, broker, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
+  return { time, broker, client, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
 }
 
 test('a commit rejects for what was refused since the last one, also if that was under way', async () => {
@@ -158,26 +159,58 @@ test('a record whose lock could not be renewed does not begin after its end', as
   await assert.rejects(settled(it.time, handled, 1_000), /enough/)
 })
 
-test('acknowledging a record of a revoked partition does not leave that partition in the session', async () => {
+test('a member asks for one record for each free handler, from all partitions of its topics', async () => {
   await using it = await world()
-  const record = await it.next()
-  it.broker.on(ShareGroupHeartbeat, ({ memberId }) => {
-    const assignment = { topicPartitions: [{ topicId: TOPIC_ID, partitions: [1] }] }
-    return { errorCode: 0, memberId, memberEpoch: 2, heartbeatIntervalMs: 5_000, assignment }
-  })
-  const session = new Set([0])
-  it.broker.on(ShareFetch, async ({ topics, forgottenTopicsData, maxWaitMs }) => {
-    for (const { partitionIndex } of topics.flatMap(({ partitions }) => partitions)) session.add(partitionIndex)
-    for (const partition of forgottenTopicsData.flatMap(({ partitions }) => partitions)) session.delete(partition)
+  const asked: unknown[] = []
+  it.broker.on(ShareFetch, async ({ topics, maxRecords, shareAcquireMode, maxWaitMs }) => {
+    asked.push([maxRecords, shareAcquireMode, topics[0]?.partitions.map(({ partitionIndex }) => partitionIndex)])
     await it.time.sleep(maxWaitMs)
     return { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [], responses: [] }
   })
-  // Acknowledgements go with a fetch only while the application waits for a record. Two records are buffered.
-  const records = it.consumer.records()
-  void Promise.allSettled([records.next(), records.next(), records.next()])
-  await it.time.run(6_000)
-  assert.deepEqual([...session], [1])
-  record.accept()
-  await it.time.run(2_000)
-  assert.deepEqual([...session], [1])
+  it.consumer.forEach(() => {}, { concurrency: 3 }).catch(() => undefined)
+  await it.time.run(1_000)
+  assert.deepEqual([asked[0], it.consumer.assignment.length], [[3, 1, [0, 1]], 1])
+})
+
+test('a lost lock aborts its handler, and nothing more is sent about its record', async () => {
+  await using it = await world()
+  const [lost, settledOne] = [await it.next(), await it.next()]
+  settledOne.accept()
+  await it.time.settle()
+  await it.answer('hang-up')
+  const healthy = await it.next()
+  assert.deepEqual([lost.signal.aborted, healthy.signal.aborted], [true, false])
+  for (const record of [lost, healthy]) record.renew()
+  await it.time.settle()
+  assert.deepEqual(it.said, ['1-1 accept', '3-3 renew'])
+})
+
+test('acknowledgements that were rejected together with a lost lock are retried without it', async () => {
+  await using it = await world()
+  const [renewed, expired] = [await it.next(), await it.next()]
+  renewed.renew()
+  await it.time.settle()
+  for (const record of [expired, renewed]) record.accept()
+  await it.answer(null)
+  await it.answer({ partition: 'INVALID_RECORD_STATE' })
+  await it.answer({ partition: 'INVALID_RECORD_STATE' })
+  await it.answer(null)
+  assert.deepEqual(it.said, ['0-0 renew', '0-1 accept', '1-1 accept', '0-0 accept'])
+})
+
+test('a commit after leaving settles', async () => {
+  await using it = await world()
+  await it.next()
+  await settled(it.time, it.consumer.leave(), 6_000)
+  await settled(it.time, it.consumer.commit(), 100)
+})
+
+test('disposing the client ends a consumer that is reading', async () => {
+  await using it = await world()
+  const handled = it.consumer.forEach(() => {})
+  handled.catch(() => undefined)
+  await it.time.run(500)
+  await settled(it.time, it.client[Symbol.asyncDispose](), 1_000)
+  await assert.rejects(settled(it.time, handled, 1_000), { name: 'DisposedError' })
+  assert.equal(it.client.parts.size, 0)
 })

@@ -2,20 +2,26 @@
  * Owns reading as a member of a share group (KIP-932), as programs see it: a queue, from which each record goes to one member. The member
  * itself is in share/share-membership.ts, the requests to the brokers in share/share-session.ts.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { pause } from '@ottla/base/time/repeat.ts'
+import type { Timer } from '@ottla/base/time/timers.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
+import type { HeldRecord } from './share/held-record.ts'
+import { ReadyRecords } from './share/ready-records.ts'
 import { type SharedPartition, ShareMembership } from './share/share-membership.ts'
 import type { ShareRecord } from './share/share-record.ts'
-import { type Lock, ShareSession } from './share/share-session.ts'
+import { type Delivery, ShareSession } from './share/share-session.ts'
 
 export interface ShareConsumerOptions {
   readonly group: string
   /** A topic that does not exist yet is read when it does. */
   readonly topics: readonly string[]
-  /** How many records the consumer takes at a time from a broker. 100 when left out. With slow handlers, take few: others wait for them. */
+  /**
+   * The most records that the consumer takes from a broker in one request. 100 when left out. It takes only as many as its handlers can
+   * start at once, or within 20 ms if they are fast.
+   */
   readonly recordsMax?: number
 }
 
@@ -24,22 +30,20 @@ export interface ShareForEachOptions {
   readonly signal?: AbortSignal
   /** How many handlers run at the same time. 1 when left out. */
   readonly concurrency?: number
+  /**
+   * The pause in ms before a record whose handler has thrown is released, by its `deliveryCount`. When left out: 500 ms, doubling with each
+   * delivery up to 30 s. The consumer keeps the lock meanwhile, and the handler is free for other records.
+   */
+  readonly backoffMs?: (deliveryCount: number) => number
 }
 
 const RECORDS_MAX = 100
 /** For the end of the requests, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
-/** Of the time of a lock. A second attempt is possible when the first one fails. */
-const RENEWED_AFTER = 1 / 3
-
-interface Held {
-  readonly record: ShareRecord
-  /** The broker that has delivered the record. */
-  readonly nodeId: number
-  lock: Lock
-  /** When the lock has to begin anew, if the program still needs the record. */
-  renewMs: number
-}
+/** A lock is no shorter than a second. */
+const LOCK_CHECK_MS = 200
+const BACKOFF_MS = 500
+const BACKOFF_MS_MAX = 30_000
 
 /** A member of a share group. Several members may work on the records of one partition. */
 export class ShareConsumer {
@@ -50,15 +54,16 @@ export class ShareConsumer {
   readonly #joined: Promise<void>
   readonly #stopping = new AbortController()
   readonly #cutting = new AbortController()
-  /** What the program has not taken yet. */
-  #ready: Held[] = []
-  /** What the program has taken from `forEach`, and not settled. */
-  readonly #handled = new Set<Held>()
-  readonly #waiting: Deferred<Held>[] = []
-  #partitions: readonly SharedPartition[] = []
-  #failure: Error | null = null
+  readonly #ready: ReadyRecords
+  /** Records whose handler has thrown, until they are released. */
+  readonly #backingOff = new Map<Delivery, Timer>()
+  #assigned: readonly SharedPartition[] = []
+  /** The partitions that the member reads, by their leader. */
+  #partitions = new Map<number, SharedPartition[]>()
   #leaving: Promise<void> | null = null
   #isRefreshing = false
+  /** The calls of `forEach` in progress. Without one, no lock is renewed. */
+  #forEachCount = 0
 
   /** Begins to join. If the group cannot be joined, the calls that read reject. */
   static join(client: Client, options: ShareConsumerOptions): ShareConsumer {
@@ -74,22 +79,28 @@ export class ShareConsumer {
   private constructor(client: Client, options: ShareConsumerOptions) {
     this.#client = client
     this.#options = options
+    const { recordsMax = RECORDS_MAX } = options
+    this.#ready = new ReadyRecords({ ...client.ports, recordsMax, onWanted: () => this.#wakeSessions() })
     this.#membership = new ShareMembership({
       client,
       coordinator: new Coordinator(client, options.group),
       topics: [...new Set(options.topics)],
       onAssigned: (partitions) => {
-        this.#partitions = partitions
+        this.#assigned = partitions
         this.#arrange()
       },
+      onEpoch: () => this.#refresh(),
     })
     client.parts.add(this)
     this.#joined = this.#membership.run(this.#stopping.signal).catch((error: Error) => this.#fail(error))
   }
 
-  /** The partitions from which the member gets records. Others may have the same. */
+  /**
+   * The partitions that the group has assigned to this member. Once it has some, it reads all partitions of its topics, so that no record
+   * waits for a busy member.
+   */
   get assignment(): readonly { readonly topic: string; readonly partition: number }[] {
-    return this.#partitions.map(({ topic, partition }) => ({ topic, partition }))
+    return this.#assigned.map(({ topic, partition }) => ({ topic, partition }))
   }
 
   get memberId(): string {
@@ -97,25 +108,25 @@ export class ShareConsumer {
   }
 
   /**
-   * Calls the handler for each record. When it has ended, the record is accepted; if it throws, the record is released, and the event
-   * `record-released` tells of the error. A handler may also call `accept`, `release` or `reject` itself. However long a handler takes,
-   * no other member gets its record meanwhile.
+   * Calls the handler for each record. When it has ended, the record is accepted; if it throws, the event `record-released` reports the
+   * error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. However long a
+   * handler takes, the consumer renews its lock. If the lock is lost all the same, `record.signal` aborts.
    *
    * Rejects with the signal's reason, with DisposedError, or if the consumer cannot be a member of the group.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
-    const { signal = new AbortController().signal, concurrency = 1 } = options
+    const { signal = new AbortController().signal, concurrency = 1, backoffMs = doublingBackoffMs } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
       throw new RangeError(`Cannot handle records with concurrency ${concurrency}: give a whole number from 1 on`)
-    const ended = new AbortController()
-    const renewing = this.#renewLocks(ended.signal)
+    if (typeof backoffMs !== 'function')
+      throw new TypeError('backoffMs must be a function of the delivery count, such as () => 1000')
     const workers = Array.from({ length: concurrency }, async () => {
-      for (;;) await this.#handle(await this.#next(signal), handler)
+      for (;;) await this.#handle(await this.#ready.next(signal), { handler, backoffMs })
     })
+    this.#forEachCount++
     const [outcome] = await Promise.allSettled(workers)
-    ended.abort()
-    await renewing
+    this.#forEachCount--
     throw (outcome as PromiseRejectedResult).reason
   }
 
@@ -128,7 +139,13 @@ export class ShareConsumer {
   }: {
     signal?: AbortSignal
   } = {}): AsyncGenerator<ShareRecord, void, void> {
-    for (;;) yield (await this.#next(signal)).record
+    for (;;) {
+      const { record, held } = await this.#ready.next(signal)
+      held.isRenewed = false
+      const startMs = this.#nowMs
+      yield record
+      this.#ready.prefetch.handled(this.#nowMs - startMs)
+    }
   }
 
   /**
@@ -136,7 +153,9 @@ export class ShareConsumer {
    * part of it was too late, or with another error if the answer of a broker is missing: then the group may deliver these records again.
    */
   async commit(): Promise<void> {
-    const flushed = await Promise.allSettled(this.#sessions.values().map(({ session }) => session.flush()))
+    const flushed = await Promise.allSettled(
+      this.#sessions.values().map(({ session }) => session.records.acknowledgements.flush()),
+    )
     const failed = flushed.find(({ status }) => status === 'rejected')
     if (failed !== undefined) throw (failed as PromiseRejectedResult).reason
   }
@@ -155,9 +174,8 @@ export class ShareConsumer {
   }
 
   async #leave(): Promise<void> {
-    this.#fail(new DisposedError('consumer'))
+    this.#ready.fail(new DisposedError('consumer'))
     this.#stopping.abort()
-    for (const { session } of this.#sessions.values()) session.wake()
     const { timers } = this.#client.ports
     const cut = timers.after(LEAVE_MS_MAX, () => this.#cutting.abort(new DisposedError('consumer')))
     const { signal } = this.#cutting
@@ -165,6 +183,8 @@ export class ShareConsumer {
     await Promise.allSettled(
       this.#sessions.values().map(async ({ session, running }) => {
         await running
+        this.#ready.returnOlder(Number.POSITIVE_INFINITY)
+        for (const delivery of this.#backingOff.keys()) this.#release(delivery)
         await session.end({ signal })
       }),
     )
@@ -175,133 +195,113 @@ export class ShareConsumer {
 
   /** Ends the calls that read. */
   #fail(error: Error): void {
-    if (this.#failure === null && !(error instanceof DisposedError)) {
-      this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
-    }
-    this.#failure ??= error
-    for (const waiting of this.#waiting.splice(0)) waiting.reject(this.#failure)
+    const isFirst = this.#ready.fail(error)
+    // The client is disposed, so no request can succeed any more.
+    if (error instanceof DisposedError && !this.#stopping.signal.aborted) void this.leave()
+    else if (isFirst) this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
   }
 
   /** Each leader of a partition has a session. */
   #arrange(): void {
-    for (const { topic, partition } of this.#partitions) {
-      const leaderId = this.#client.metadata.leader(topic, partition)?.leaderId
-      if (leaderId === undefined) this.#refresh()
-      else if (!this.#sessions.has(leaderId) && !this.#stopping.signal.aborted) this.#begin(leaderId)
-    }
+    if (this.#stopping.signal.aborted) return
+    const { metadata } = this.#client
+    const leaderOf = ({ topic, partition }: SharedPartition): number =>
+      metadata.leader(topic, partition)?.leaderId ?? -1
+    // Until the first assignment, the group has no state for its partitions.
+    const topics = this.#assigned.length === 0 ? [] : [...new Set(this.#options.topics)]
+    const places = topics.flatMap((topic) => {
+      const { topicId = '', partitions = [] } = metadata.topic(topic) ?? {}
+      return partitions.map((_, partition) => ({ topicId, topic, partition }))
+    })
+    this.#partitions = Map.groupBy(places, leaderOf)
+    const isKnown = (one: SharedPartition): boolean => leaderOf(one) >= 0
+    if (this.#partitions.delete(-1) || !this.#assigned.every(isKnown)) this.#refresh()
+    for (const nodeId of this.#partitions.keys()) if (!this.#sessions.has(nodeId)) this.#begin(nodeId)
+    this.#wakeSessions()
+  }
+
+  #wakeSessions(): void {
     for (const { session } of this.#sessions.values()) session.wake()
   }
 
   #begin(nodeId: number): void {
-    const { group, recordsMax = RECORDS_MAX } = this.#options
-    const isLed = ({ topic, partition }: SharedPartition): boolean =>
-      this.#client.metadata.leader(topic, partition)?.leaderId === nodeId
     const session = new ShareSession({
       client: this.#client,
       nodeId,
-      groupId: group,
+      groupId: this.#options.group,
       memberId: this.#membership.memberId,
-      recordsMax,
-      partitions: () => this.#partitions.filter(isLed),
-      isWanted: () => this.#waiting.length > 0,
-      onRecords: (records, lock) => this.#take(records, { nodeId, lock }),
-      onRenewed: (records, lock) => this.#keep(records, lock),
+      partitions: () => this.#partitions.get(nodeId) ?? [],
+      wantedCount: (asking) => this.#ready.wantedCount(asking),
+      onRecords: (deliveries) => this.#ready.add(deliveries),
       onMoved: () => this.#refresh(),
-      onLost: (place) => this.#lose(nodeId, place),
-      onRefused: (error) => this.#client.events.tell({ type: 'commit-failed', group, error }),
+      onFailed: (records, error) => this.#reportFailed(records, error),
     })
     const signals = { stop: this.#stopping.signal, cut: this.#cutting.signal }
-    const running = session.run(signals).catch((error: Error) => this.#fail(error))
+    const running = session.run(signals).catch((error: Error) => {
+      session.records.loseAll(error)
+      this.#fail(error)
+    })
+    if (this.#sessions.size === 0) void this.#checkLocks()
     this.#sessions.set(nodeId, { session, running })
+  }
+
+  #reportFailed(failed: readonly HeldRecord[], error: Error): void {
+    const records = failed.map(({ place: { topic, partition }, offset }) => ({ topic, partition, offset }))
+    this.#client.events.tell({ type: 'commit-failed', group: this.#options.group, error, records })
   }
 
   #refresh(): void {
     if (this.#isRefreshing || this.#stopping.signal.aborted) return
     this.#isRefreshing = true
-    const refreshed = this.#client.metadata.refresh({ signal: this.#stopping.signal }).catch(() => undefined)
+    const refreshed = this.#client.metadata.refresh({ signal: this.#stopping.signal }).catch((error: unknown) => {
+      if (error instanceof DisposedError) this.#fail(error)
+      // A refresh that fails at once must not be retried in the same turn of the event loop.
+      return pause(LOCK_CHECK_MS, { timers: this.#client.ports.timers, signal: this.#stopping.signal })
+    })
     void refreshed.then(() => {
       this.#isRefreshing = false
       this.#arrange()
     })
   }
 
-  /** Other members get the records that the program has not begun with. */
-  #lose(nodeId: number, place: { readonly topicId: string; readonly partition: number } | null): void {
-    const topic = place && this.#partitions.find(({ topicId }) => topicId === place.topicId)?.topic
-    const isLost = ({ nodeId: id, record }: Held): boolean =>
-      id === nodeId && (place === null || (record.topic === topic && record.partition === place.partition))
-    this.#ready = this.#ready.filter((held) => !isLost(held))
-  }
-
-  #take(records: readonly ShareRecord[], { nodeId, lock }: { readonly nodeId: number; readonly lock: Lock }): void {
-    for (const record of records) {
-      const held = { record, nodeId, lock, renewMs: renewalOf(lock) }
-      const waiting = this.#waiting.shift()
-      if (waiting === undefined) this.#ready.push(held)
-      else waiting.resolve(held)
-    }
-  }
-
-  async #next(signal: AbortSignal): Promise<Held> {
-    signal.throwIfAborted()
-    if (this.#failure !== null) throw this.#failure
-    for (let held = this.#ready.shift(); held !== undefined; held = this.#ready.shift()) {
-      // Another member has the record if the program has not read for long.
-      if (held.lock.endMs > this.#nowMs) return held
-    }
-    const waiting = deferred<Held>()
-    this.#waiting.push(waiting)
-    for (const { session } of this.#sessions.values()) session.wake()
-    const abort = (): void => {
-      const at = this.#waiting.indexOf(waiting)
-      if (at >= 0) this.#waiting.splice(at, 1)
-      waiting.reject(signal.reason as Error)
-    }
-    signal.addEventListener('abort', abort)
-    try {
-      return await waiting.promise
-    } finally {
-      signal.removeEventListener('abort', abort)
-    }
-  }
-
-  async #handle(held: Held, handler: (record: ShareRecord) => unknown): Promise<void> {
-    const { record } = held
-    this.#handled.add(held)
+  async #handle(
+    delivery: Delivery,
+    { handler, backoffMs }: { handler: (record: ShareRecord) => unknown; backoffMs: (deliveryCount: number) => number },
+  ): Promise<void> {
+    const { record, held, session } = delivery
+    const startMs = this.#nowMs
     try {
       await handler(record)
       record.accept()
     } catch (cause) {
       const error = cause instanceof Error ? cause : new Error(String(cause))
-      const { topic, partition, offset } = record
+      const { topic, partition, offset, deliveryCount } = record
       this.#client.events.tell({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
-      record.release()
+      const comesAgain =
+        !held.isSettled && !held.isLost && deliveryCount < (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
+      const delayMs = comesAgain && !this.#stopping.signal.aborted ? backoffMs(deliveryCount) : 0
+      if (delayMs > 0)
+        this.#backingOff.set(
+          delivery,
+          this.#client.ports.timers.after(delayMs, () => this.#release(delivery)),
+        )
+      else record.release()
     } finally {
-      this.#handled.delete(held)
+      this.#ready.prefetch.handled(this.#nowMs - startMs)
     }
   }
 
-  /** For the records whose handlers run, and those that wait for one. */
-  async #renewLocks(ended: AbortSignal): Promise<void> {
-    while (!ended.aborted) {
-      let nextMs = LOOK_AT_LOCKS_MS
-      for (const held of [...this.#handled, ...this.#ready]) {
-        const againMs = held.lock.lockMs * RENEWED_AFTER
-        if (held.renewMs <= this.#nowMs) {
-          held.record.renew()
-          held.renewMs = this.#nowMs + againMs
-        }
-        nextMs = Math.min(nextMs, againMs)
-      }
-      await this.#client.ports.timers.sleep(nextMs, { signal: ended }).catch(() => undefined)
-    }
+  #release(delivery: Delivery): void {
+    this.#backingOff.get(delivery)?.cancel()
+    this.#backingOff.delete(delivery)
+    delivery.record.release()
   }
 
-  #keep(records: ReadonlySet<ShareRecord>, lock: Lock): void {
-    for (const held of [...this.#handled, ...this.#ready]) {
-      if (!records.has(held.record)) continue
-      held.lock = lock
-      held.renewMs = renewalOf(lock)
+  async #checkLocks(): Promise<void> {
+    const { signal } = this.#stopping
+    while (!signal.aborted) {
+      for (const { session } of this.#sessions.values()) session.records.checkLocks({ renews: this.#forEachCount > 0 })
+      await pause(LOCK_CHECK_MS, { timers: this.#client.ports.timers, signal })
     }
   }
 
@@ -310,9 +310,6 @@ export class ShareConsumer {
   }
 }
 
-function renewalOf({ lockMs, endMs }: Lock): number {
-  return endMs - lockMs * (1 - RENEWED_AFTER)
+function doublingBackoffMs(deliveryCount: number): number {
+  return Math.min(BACKOFF_MS * 2 ** (deliveryCount - 1), BACKOFF_MS_MAX)
 }
-
-/** A lock is no shorter than a second. */
-const LOOK_AT_LOCKS_MS = 300

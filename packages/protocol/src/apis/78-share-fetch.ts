@@ -26,12 +26,16 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
       }),
     }),
     forgottenTopicsData: array({ topicId: uuid, partitions: array(int32) }),
+    // Ottla's own.
+    wantsDeliveryCountLimit: bool.tag(10_000, 1).default(false).ignorable(),
   },
   response: {
     throttleTimeMs:           int32.default(0),
     errorCode:                int16,
     errorMessage:             string.nullable().default(null),
     acquisitionLockTimeoutMs: int32,
+    // Ottla's own, only if it was asked for. A broker that sends it accepts the acknowledge type 100: a release that is no delivery.
+    deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
     responses:                array({
       topicId:    uuid,
       partitions: array({

@@ -1,6 +1,6 @@
 /** ReadShareGroupState (84). Reads the stored state of share partitions. */
 import { api } from '../codec.ts'
-import { array, int8, int16, int32, int64, string, uuid } from '../types.ts'
+import { array, bytes, int8, int16, int32, int64, string, uuid } from '../types.ts'
 
 export const ReadShareGroupState = api(84, 'ReadShareGroupState', {
   versions: [0, 0], flexible: 0, listeners: ['broker'],
@@ -23,6 +23,9 @@ export const ReadShareGroupState = api(84, 'ReadShareGroupState', {
         startOffset:  int64,
         // Ottla's own. As in ShareSnapshotValue.
         writerEpoch:  int32.tag(10_000, 0).default(-1).ignorable(),
+        dueIndex:     bytes.nullable().tag(10_001, 0).default(null).ignorable(),
+        // All finished offsets that are in no batch.
+        finished:     bytes.nullable().tag(10_002, 0).default(null).ignorable(),
         stateBatches: array({
           firstOffset:   int64,
           lastOffset:    int64,

@@ -1,6 +1,6 @@
 /** WriteShareGroupState (85). Writes the stored state of share partitions. */
 import { api } from '../codec.ts'
-import { array, int8, int16, int32, int64, string, uuid } from '../types.ts'
+import { array, bytes, int8, int16, int32, int64, string, uuid } from '../types.ts'
 
 export const WriteShareGroupState = api(85, 'WriteShareGroupState', {
   versions: [0, 1], flexible: 0, listeners: ['broker'],
@@ -15,6 +15,8 @@ export const WriteShareGroupState = api(85, 'WriteShareGroupState', {
         leaderEpoch:           int32,
         startOffset:           int64,
         deliveryCompleteCount: int32.since(1).default(-1).ignorable(),
+        // Ottla's own. As in ShareSnapshotValue. Null keeps the stored one.
+        dueIndex:              bytes.nullable().tag(10_001, 0).default(null).ignorable(),
         stateBatches:          array({
           firstOffset:   int64,
           lastOffset:    int64,

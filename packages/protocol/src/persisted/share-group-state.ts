@@ -4,7 +4,7 @@
  * tombstone.
  */
 import { data } from '../codec.ts'
-import { array, int8, int16, int32, int64, string, uuid } from '../types.ts'
+import { array, bytes, int8, int16, int32, int64, string, uuid } from '../types.ts'
 
 export const ShareSnapshotKey = data('ShareSnapshotKey', { versions: [0, 0], type: 0 }, {
   groupId:   string,
@@ -20,6 +20,12 @@ export const ShareSnapshotValue = data('ShareSnapshotValue', { versions: [0, 0],
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
   // Ottla's own: the epoch of the leader that has written the start. -1: none has, or it is not known.
   writerEpoch:           int32.tag(10_000, 0).default(-1),
+  // The leader's index of delayed records. The coordinator does not look into it.
+  dueIndex:              bytes.nullable().tag(10_001, 0).default(null),
+  // Finished offsets that are in no batch: a slice of an OffsetSet. It adds to those of earlier records. Null: there are none.
+  finished:              bytes.nullable().tag(10_002, 0).default(null),
+  // Where the next slice begins. -1: this is the last one.
+  nextSliceOffset:       int64.tag(10_003, 0).default(-1),
   createTimestamp:       int64,
   writeTimestamp:        int64,
   stateBatches:          array({
@@ -42,6 +48,7 @@ export const ShareUpdateValue = data('ShareUpdateValue', { versions: [0, 0], fle
   startOffset:           int64,
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
   writerEpoch:           int32.tag(10_000, 0).default(-1),
+  dueIndex:              bytes.nullable().tag(10_001, 0).default(null),
   stateBatches:          array({
     firstOffset:   int64,
     lastOffset:    int64,

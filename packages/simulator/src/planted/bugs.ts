@@ -7,6 +7,7 @@ import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
+import { QUEUE_BUGS } from './queue-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
 export interface Edit {
@@ -987,5 +988,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
   ...LINK_BUGS,
+  ...QUEUE_BUGS,
   ...TIERED_BUGS,
 ]

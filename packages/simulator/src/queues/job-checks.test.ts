@@ -7,7 +7,7 @@ import { checkLateJobs, LATE_MS, type Shortage } from './late-jobs.ts'
 import { checkOutcomes, type DeadLetter } from './outcome-checks.ts'
 
 const PLACE = { topic: 'jobs', partition: 0 }
-const USED_UP: DeadLetter = { atMs: 20_000, deliveryCount: 2, isRejected: false }
+const USED_UP: DeadLetter = { atMs: 20_000, deliveryCount: 2, cause: 'exhausted' }
 
 function attempt(outcome: Attempt['outcome'], [startMs, endMs]: [number, number]): Attempt {
   return { worker: 'client-1', heldSinceMs: startMs, startMs, endMs, outcome }
@@ -44,7 +44,13 @@ function outcomeOf(
 ): string[] {
   const letters = letter === null ? null : new Map(letter === undefined ? [] : [[0, letter]])
   return kinds(
-    checkOutcomes(history, { jobs: history.jobs, deliveriesMax: 2, letters, logStartOffset: () => logStart }),
+    checkOutcomes(history, {
+      jobs: history.jobs,
+      deliveriesMax: 2,
+      letters,
+      logStartOffset: () => logStart,
+      isDeletionReported: false,
+    }),
   )
 }
 
@@ -85,17 +91,14 @@ test('no outage excuses a job that is neither accepted nor a dead letter', () =>
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
 })
 
-test('jobs are late if more of them wait beside a free worker than workers may prefetch', () => {
+test('jobs are late if they wait beside a free worker', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
-  const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS, prefetchedMax: 1, belowOffset: Infinity }
+  const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS }
   const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>
     kinds(
       checkLateJobs(historyOf(jobs[0]!, outageEndMs), { jobs, shortages: [{ ...shortage, ...fields }], lockMs: 3_000 }),
     )
   assert.deepEqual(check({}), ['late'])
-  assert.deepEqual(check({ belowOffset: 1 }), ['late'])
-  assert.deepEqual(check({ belowOffset: 0 }), [])
-  assert.deepEqual(check({ prefetchedMax: 2 }), [])
   assert.deepEqual(check({ atMs: shortage.atMs - 1 }), [])
   assert.deepEqual(check({}, 9_000), [])
 })

@@ -2,10 +2,9 @@
 import type { Random } from '@ottla/base/random.ts'
 import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
 import { Producer, type ProducerRecord } from '@ottla/client/producer/producer.ts'
-import { isAt, nameOf, type Place } from '../workloads/workload.ts'
+import { nameOf, type Place } from '../workloads/workload.ts'
 import type { Job } from './job-history.ts'
 import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-context.ts'
-import type { StopBudget } from './stop-budget.ts'
 
 type Behavior = Pick<Job, 'failures' | 'isInvalid' | 'workMs'>
 
@@ -20,14 +19,12 @@ const INSTANT: Behavior = { failures: 0, isInvalid: false, workMs: 0 }
 
 export class JobSource {
   readonly #context: QueueContext
-  readonly #stops: StopBudget
   readonly #random: Random
   readonly #producer: Producer
   readonly #sends: Promise<void>[] = []
 
-  constructor(context: QueueContext, stops: StopBudget) {
+  constructor(context: QueueContext) {
     this.#context = context
-    this.#stops = stops
     this.#random = context.trial.random('jobs')
     this.#producer = this.#newProducer({})
   }
@@ -61,10 +58,8 @@ export class JobSource {
   }
 
   #drawJob(place: Place): Job {
-    const { cluster, history, plan } = this.#context
-    const nowMs = cluster.time.monotonicMs()
-    const delayed = history.jobs.filter((job) => job.dueMs > nowMs && isAt(place)(job))
-    const isDelayed = delayed.length < plan.jobs.delayedMax && this.#random.below(4) === 0
+    const { plan } = this.#context
+    const isDelayed = plan.jobs.hasDelays && this.#random.below(4) === 0
     const isFar = isDelayed && plan.jobs.hasFarDelays && place.topic === JOBS && this.#random.below(4) === 0
     const delayMs = isFar ? WEEK_MS : isDelayed ? 1 + this.#random.below(NEAR_DELAY_MS_MAX) : 0
     return this.#add(place, { ...this.#drawBehavior(), delayMs })
@@ -85,24 +80,24 @@ export class JobSource {
     let failures = handlers.mayFail && oneIn(3) ? 1 + random.below(group.deliveriesMax - 1) : 0
     if (handlers.hasPoison && oneIn(15)) failures = Infinity
     const isInvalid = handlers.hasPoison && oneIn(15)
-    return { workMs, isInvalid, failures: this.#stops.allowsFailures ? failures : 0 }
+    return { workMs, isInvalid, failures }
   }
 
   /** The due times are in random order. As with cron, many jobs may have the same one. One undelayed job follows them. */
   #sendSchedule(): void {
     const { plan, trial } = this.#context
-    const { schedule, hasFarDelays } = plan.jobs
-    if (schedule.count === 0) return
+    const { scheduledCount, hasFarDelays } = plan.jobs
+    if (scheduledCount === 0) return
     const random = trial.random('schedule')
-    const times = trial.pick('schedule:due-times', [schedule.count, 1, 4])
+    const times = trial.pick('schedule:due-times', [scheduledCount, 1, 4])
     const delaysMs = Array.from({ length: times }, () => 1 + random.below(SCHEDULE_MS_MAX))
     const place = { topic: SCHEDULED, partition: 0 }
-    for (let i = 0; i < schedule.count; i++) {
+    for (let i = 0; i < scheduledCount; i++) {
       const delayMs = hasFarDelays && random.below(2) === 0 ? WEEK_MS : delaysMs[random.below(times)]!
       this.#send(this.#add(place, { ...INSTANT, delayMs }))
     }
     this.#send(this.#add(place, { ...INSTANT, delayMs: 0 }))
-    trial.log(`${schedule.count} jobs are scheduled`)
+    trial.log(`${scheduledCount} jobs are scheduled`)
   }
 
   async #sendTransactions(): Promise<void> {

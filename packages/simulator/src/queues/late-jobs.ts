@@ -1,20 +1,13 @@
-/**
- * Finds jobs that wait although a worker is free. A broker delivers the lowest available offset first. So if a free worker gets nothing
- * from its partition, or gets a later offset, the waiting jobs must be with busy workers, which may prefetch only so many. Pure.
- */
+/** Finds jobs that are due and wait, although a free worker gets nothing from their partition. Pure. */
 import { isAt, nameOf, type Place } from '../workloads/workload.ts'
 import { type Job, type JobHistory, jobName, seconds } from './job-history.ts'
 
 export const LATE_MS = 2_000
 
-/** The broker had no job for a free worker below some offset of a partition. */
+/** A free worker has got no job of a partition for `LATE_MS`. */
 export interface Shortage extends Place {
-  /** Infinity if the worker has got nothing for `LATE_MS`. */
-  readonly belowOffset: number
   readonly worker: string
   readonly atMs: number
-  /** How many records workers may hold without running them. */
-  readonly prefetchedMax: number
 }
 
 export interface LateJobsOptions {
@@ -26,16 +19,17 @@ export interface LateJobsOptions {
 
 export function checkLateJobs(history: JobHistory, { jobs, shortages, lockMs }: LateJobsOptions): string[] {
   for (const shortage of shortages) {
-    const { worker, atMs, prefetchedMax, belowOffset } = shortage
+    const { worker, atMs } = shortage
     const fromMs = atMs - LATE_MS
     // A record whose delivery or release was lost in an outage stays locked.
-    const mayBeLocked = ({ dueMs }: Job): boolean => history.isDisturbed(Math.max(dueMs, fromMs - lockMs), atMs)
+    const mayBeLocked = ({ dueMs }: Job): boolean =>
+      history.isDisturbed(Math.max(dueMs, fromMs - lockMs), atMs) || history.hasKill(fromMs, atMs)
     const waiting = jobs.filter(isAt(shortage)).filter((job) => waitsThroughout(job, fromMs, atMs))
-    const late = waiting.filter((job) => job.stored!.offset < belowOffset && !mayBeLocked(job))
-    if (late.length <= prefetchedMax) continue
+    const late = waiting.filter((job) => !mayBeLocked(job))
+    if (late.length === 0) continue
     return [
       `late: at ${seconds(atMs)}, ${late.length} jobs of ${nameOf(shortage)} have waited for ${LATE_MS} ms, and ${worker} was free. ` +
-        `Workers may prefetch ${prefetchedMax}. The first is ${jobName(late[0]!)}`,
+        `The first is ${jobName(late[0]!)}`,
     ]
   }
   return []

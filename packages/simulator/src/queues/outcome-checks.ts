@@ -2,12 +2,13 @@
  * Checks what has become of each job at the end of a run. A handler has accepted it, or the group has archived it: after a rejection, or
  * after handlers have seen all its deliveries. An archived job has a dead letter if the group has a topic for them. Pure.
  */
+import type { DeadRange } from '@ottla/broker/share/delivery-types.ts'
 import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
 
 export interface DeadLetter {
   readonly atMs: number
   readonly deliveryCount: number
-  readonly isRejected: boolean
+  readonly cause: DeadRange['cause']
 }
 
 export interface FinalState {
@@ -16,6 +17,8 @@ export interface FinalState {
   /** The first dead letter of each job, by its id. Null if the group has no topic for them. */
   readonly letters: ReadonlyMap<number, DeadLetter> | null
   readonly logStartOffset: (job: Job) => number
+  /** Whether a broker has logged that unfinished records were deleted. */
+  readonly isDeletionReported: boolean
 }
 
 /** `jobs` are acknowledged, and in partitions where the group has finished all that is due. */
@@ -30,11 +33,15 @@ function checkOutcome(history: JobHistory, job: Job, state: FinalState): string 
   const { deliveriesMax, letters } = state
   const letter = letters?.get(job.id)
   const name = `${jobName(job)}, after ${job.attempts.length} of ${deliveriesMax} attempts,`
-  if (letter !== undefined) return checkLetter(history, { job, letter, deliveriesMax, name })
+  const isDeleted = job.stored!.offset < state.logStartOffset(job)
+  if (isDeleted && (letters === null ? state.isDeletionReported : letter?.cause === 'deleted')) return null
+  // A letter without a value may be that of a former topic with this name.
+  if (letter !== undefined && letter.cause !== 'deleted')
+    return checkLetter(history, { job, letter, deliveriesMax, name })
   if (hasOutcome(job, 'accepted')) return null
   const isArchived = hasOutcome(job, 'rejected') || job.attempts.length >= deliveriesMax
   if (isArchived && letters === null) return null
-  if (!isArchived && job.stored!.offset < state.logStartOffset(job)) {
+  if (!isArchived && isDeleted) {
     return `expired: ${name} was deleted from the log without a dead letter`
   }
   if (job.isFar) return null
@@ -47,7 +54,7 @@ function checkLetter(
   history: JobHistory,
   { job, letter, deliveriesMax, name }: { job: Job; letter: DeadLetter; deliveriesMax: number; name: string },
 ): string | null {
-  if (letter.isRejected) {
+  if (letter.cause === 'rejected') {
     return hasOutcome(job, 'rejected') ? null : `wrong dead letter: ${name} was rejected by no handler`
   }
   if (letter.deliveryCount < deliveriesMax) {

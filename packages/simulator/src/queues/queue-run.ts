@@ -2,6 +2,7 @@
  * One run of a share group as a job queue. The load runs first with faults, and then without, so that lasting effects of a fault show.
  * Then the queue must drain, and the checkers compare what handlers have seen with what the cluster has stored.
  */
+import { PLAIN_RUNS_MAX } from '@ottla/broker/coordinator/share/share-partition-state.ts'
 import { listGroupOffsets } from '@ottla/client/admin.ts'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
@@ -13,7 +14,6 @@ import { isAt, nameOf } from '../workloads/workload.ts'
 import { checkAttempts } from './attempt-checks.ts'
 import { type Job, JobHistory } from './job-history.ts'
 import { JobSource } from './job-source.ts'
-import { EXPOSING } from './known-faults.ts'
 import { checkLag, checkLibraryLag } from './lag-checks.ts'
 import { checkLateJobs } from './late-jobs.ts'
 import { checkOutcomes } from './outcome-checks.ts'
@@ -21,7 +21,6 @@ import { GROUP, type QueueContext } from './queue-context.ts'
 import { queuePlan } from './queue-plan.ts'
 import { brokerSettings, SESSION_TIMEOUT_MS, setUpQueue } from './queue-setup.ts'
 import { jobPlaces, logStartOffset, readDeadLetters, readLags } from './queue-state.ts'
-import { StopBudget } from './stop-budget.ts'
 import { TopicOperator } from './topic-operator.ts'
 import { WorkerFleet } from './worker-fleet.ts'
 
@@ -41,7 +40,8 @@ export async function runQueue(trial: Trial): Promise<string[]> {
   const brokers = trial.pick('three-brokers', [1, 3])
   const settings = brokerSettings(trial, brokers)
   const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
-  const plan = queuePlan(trial, cluster.probes!.of(0, () => false).knob('share.spans-max'))
+  const runsMax = cluster.probes!.of(0, () => false).knob('share.snapshot-runs-max') ?? PLAIN_RUNS_MAX
+  const plan = queuePlan(trial, runsMax < PLAIN_RUNS_MAX)
   const client = await cluster.client()
   const draining = new AbortController()
   const context = { cluster, trial, plan, client, anomalies, history: new JobHistory(), draining: draining.signal }
@@ -53,7 +53,6 @@ export async function runQueue(trial: Trial): Promise<string[]> {
 class QueueRun {
   readonly #context: QueueContext
   readonly #draining: AbortController
-  readonly #stops: StopBudget
   readonly #fleet: WorkerFleet
   #failedWrites = 0
   /** Failed writes of a share partition's state that no outage explains. */
@@ -62,8 +61,7 @@ class QueueRun {
   constructor(context: QueueContext, draining: AbortController) {
     this.#context = context
     this.#draining = draining
-    this.#stops = new StopBudget(context)
-    this.#fleet = new WorkerFleet(context, this.#stops)
+    this.#fleet = new WorkerFleet(context)
   }
 
   async run(): Promise<void> {
@@ -71,7 +69,7 @@ class QueueRun {
     const { cluster, trial, plan, client } = context
     // A group that starts at the end owes no job from before.
     if (plan.group.startsAtLatest) await this.#awaitOffsets()
-    const parts = [new JobSource(context, this.#stops), this.#fleet, new TopicOperator(context)]
+    const parts = [new JobSource(context), this.#fleet, new TopicOperator(context)]
     const loads = Promise.all(parts.map((part) => part.run()))
     loads.catch(() => undefined)
     if (trial.pick('faults', [false, true, true, true])) await this.#injectFaults()
@@ -148,6 +146,7 @@ class QueueRun {
       deliveriesMax: plan.group.deliveriesMax,
       letters: plan.group.hasDeadLetters ? readDeadLetters(this.#context) : null,
       logStartOffset: (job: Job) => logStartOffset(cluster, job),
+      isDeletionReported: trial.counts.has('share.deletion-reported'),
     }
     const [inLogs, owed] = [this.#jobsInLogs(), this.#currentJobs().filter(({ stored }) => stored !== null)]
     for (const place of jobPlaces(cluster)) {
@@ -156,12 +155,11 @@ class QueueRun {
       else anomalies.push(...checkOutcomes(history, { ...state, jobs: owed.filter(isAt(place)) }))
     }
     anomalies.push(...checkAttempts(history))
-    // A lock that outlives its session pins the start of a partition as a delayed job does. At the bound on spans that is the known fault.
-    const hasKnownStall = trial.counts.has('share.spans-full') && !trial.has(EXPOSING.delaysAtSpanBound, 1)
-    const late = { jobs: owed, shortages: this.#fleet.shortages, lockMs: plan.group.lockMs }
-    if (!hasKnownStall || trial.features.has(EXPOSING.scheduleAboveSpanBound))
-      anomalies.push(...checkLateJobs(history, late))
-    if (!trial.has(EXPOSING.libraryLag, 1)) return
+    anomalies.push(
+      ...checkLateJobs(history, { jobs: owed, shortages: this.#fleet.shortages, lockMs: plan.group.lockMs }),
+    )
+    // Retention changes the lag at any time.
+    if (plan.topics.retentionMs >= 0) return
     anomalies.push(...checkLibraryLag(lags, await cluster.time.until(listGroupOffsets(client, GROUP))))
   }
 

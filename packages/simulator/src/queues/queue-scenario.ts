@@ -1,7 +1,6 @@
 /** The scenario `queues`: a share group as a job queue, through the client library. queue-run.ts has the course of a run. */
 import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { KNOWN_QUEUE_FAULTS } from './known-faults.ts'
 import { runQueue } from './queue-run.ts'
 
 export const QUEUE_SCENARIO: Scenario = {
@@ -10,7 +9,6 @@ export const QUEUE_SCENARIO: Scenario = {
   faultsMs: 6_000,
   expected: [
     ...SHARE_PROBES.states,
-    // The known fault `lag-misses-unconfirmed-write` switches this branch off.
     ...SHARE_PROBES.branches,
     ...['job accepted', 'job released', 'job rejected', 'job killed', 'jobs committed', 'jobs aborted'],
     ...[
@@ -22,6 +20,6 @@ export const QUEUE_SCENARIO: Scenario = {
       'dead-letter outage',
     ],
   ],
-  knownFaults: KNOWN_QUEUE_FAULTS,
+  knownFaults: [],
   run: runQueue,
 }

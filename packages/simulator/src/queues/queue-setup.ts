@@ -32,7 +32,7 @@ export function brokerSettings(trial: Trial, brokers: number): Settings {
 /** The topics that exist at the start and have jobs. */
 export function initialTopics({ plan }: QueueContext): string[] {
   const hasExtra = plan.topics.isRecreated && !plan.topics.isCreated
-  return [JOBS, ...(hasExtra ? [EXTRA] : []), ...(plan.jobs.schedule.count > 0 ? [SCHEDULED] : [])]
+  return [JOBS, ...(hasExtra ? [EXTRA] : []), ...(plan.jobs.scheduledCount > 0 ? [SCHEDULED] : [])]
 }
 
 export function jobTopic({ plan, cluster }: QueueContext, name: string): NewTopic {
@@ -65,9 +65,6 @@ export async function setUpQueue(context: QueueContext): Promise<void> {
       }),
     },
   )
-  const { stateBytesMax } = jobs.schedule
-  if (stateBytesMax === null) return
-  await configure(context, { type: 'broker', name: '' }, { 'message.max.bytes': String(stateBytesMax) })
 }
 
 export async function configure({ client }: QueueContext, resource: ConfigResource, values: Settings): Promise<void> {

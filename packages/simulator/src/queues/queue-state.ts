@@ -6,6 +6,7 @@ import { recordsOf } from '@ottla/protocol/records/record.ts'
 import { replicaLog } from '../checkers/replica-logs.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { nameOf, type Place } from '../workloads/workload.ts'
+import type { Job } from './job-history.ts'
 import type { DeadLetter } from './outcome-checks.ts'
 import { DEAD_LETTERS, GROUP, type QueueContext } from './queue-context.ts'
 
@@ -49,14 +50,22 @@ export function readDeadLetters({ cluster, history }: QueueContext): Map<number,
   const letters = new Map<number, DeadLetter>()
   for (const { value, headers, timestamp } of [...batchesIn(bytes)].flatMap((batch) => [...recordsOf(batch)])) {
     const header = (name: string): string => String(headers.find(({ key }) => key === `__dlq.errors.${name}`)?.value)
+    const [first, last] = [Number(header('offset')), Number(header('last.offset')) || Number(header('offset'))]
+    const isMeant = (job: Job): boolean =>
+      nameOf(job) === `${header('topic')}-${header('partition')}` &&
+      job.stored !== null &&
+      job.stored.offset >= first &&
+      job.stored.offset <= last
     // A letter has no value if the broker could not read the job.
-    const source = `${header('topic')}-${header('partition')} ${header('offset')}`
-    const id = value
-      ? Number(value)
-      : history.jobs.findLastIndex((job) => `${nameOf(job)} ${job.stored?.offset}` === source)
-    if (letters.has(id)) continue
-    const isRejected = header('message').includes('rejected')
-    letters.set(id, { atMs: timestamp - wallOffsetMs, deliveryCount: Number(header('delivery.count')), isRejected })
+    const ids = value ? [Number(value)] : history.jobs.filter(isMeant).map(({ id }) => id)
+    const cause = (['rejected', 'deleted'] as const).find((word) => header('message').includes(word)) ?? 'exhausted'
+    // A timestamp is rounded down to a millisecond.
+    const letter = {
+      atMs: timestamp + 1 - wallOffsetMs,
+      deliveryCount: Number(header('delivery.count')),
+      cause,
+    } as const
+    for (const id of ids) if (!letters.has(id) || letters.get(id)!.cause === 'deleted') letters.set(id, letter)
   }
   return letters
 }

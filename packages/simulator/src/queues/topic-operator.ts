@@ -55,10 +55,9 @@ export class TopicOperator {
   }
 
   async #addPartition(): Promise<void> {
-    const { cluster, client, trial, plan, history } = this.#context
+    const { cluster, client, trial, plan } = this.#context
     const total = cluster.image.topicsByName.get(JOBS)!.partitions.length + 1
     if (total > plan.topics.partitions + ADDED_PARTITIONS_MAX) return
-    if (history.hasOpenOutage && !plan.group.gainsPartitionsInOutage) return
     trial.log(`${JOBS} grows to ${total} partitions`)
     trial.count('job partition added')
     await createPartitions(client, [{ name: JOBS, total }])
@@ -80,10 +79,10 @@ export class TopicOperator {
     await deleteRecords(client, [{ ...place, beforeOffset }])
   }
 
-  /** A compacted topic rejects records without a key. Acknowledgements wait for dead letters, so this is an outage for the workers. */
+  /** A compacted topic rejects records without a key. Jobs that wait for their letters count against the limit of locks, so this is an outage. */
   async #breakDeadLetters(): Promise<void> {
     const { cluster, history, plan, trial } = this.#context
-    // Two outages in a row would add up to a long one.
+    // A request that fails in another outage might leave the topic broken.
     if (history.isDisturbed(cluster.time.monotonicMs(), Infinity)) return
     const resource = { type: 'topic', name: DEAD_LETTERS } as const
     const outage = history.beginOutage(cluster.time.monotonicMs())

@@ -3,8 +3,6 @@ import type { Random } from '@ottla/base/random.ts'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
 import { EXTRA, pause, type QueueContext } from './queue-context.ts'
 import { initialTopics } from './queue-setup.ts'
-import { jobPlaces } from './queue-state.ts'
-import type { StopBudget } from './stop-budget.ts'
 import { Worker } from './worker.ts'
 
 const WORKERS_MAX = 4
@@ -12,15 +10,13 @@ const WORKERS_MAX = 4
 export class WorkerFleet {
   readonly shortages: Shortage[] = []
   readonly #context: QueueContext
-  readonly #stops: StopBudget
   readonly #random: Random
   /** Also those that have exited. */
   readonly #workers: Worker[] = []
   #wantedCount: number
 
-  constructor(context: QueueContext, stops: StopBudget) {
+  constructor(context: QueueContext) {
     this.#context = context
-    this.#stops = stops
     this.#random = context.trial.random('workers')
     this.#wantedCount = context.plan.workers.count
     this.#replenish()
@@ -49,14 +45,12 @@ export class WorkerFleet {
     const { cluster, plan } = this.#context
     const atMs = cluster.time.monotonicMs()
     const fromMs = atMs - LATE_MS
-    const busy = this.#workers.filter(({ freeSinceMs, releasedMs }) => freeSinceMs > fromMs && releasedMs > fromMs)
-    // A worker has one fetch in flight for each leader.
-    const leaders = Math.min(cluster.ids.length, jobPlaces(cluster).length)
-    const prefetchedMax = busy.length * plan.workers.recordsMax * leaders
-    const isAtLockLimit = prefetchedMax + this.#workers.length * plan.workers.concurrency >= plan.group.locksMax
+    const isAtLockLimit = 2 * this.#live.length * plan.workers.concurrency >= plan.group.locksMax
+    const assigned = this.#live.flatMap(({ assignment }) => assignment)
     for (const worker of this.#live) {
-      const seen = worker.takeShortages(fromMs).filter(({ belowOffset }) => belowOffset < Infinity || !isAtLockLimit)
-      this.shortages.push(...seen.map((one) => ({ ...one, worker: worker.name, atMs, prefetchedMax })))
+      const seen = worker.quietPlaces(fromMs, assigned)
+      if (isAtLockLimit) continue
+      this.shortages.push(...seen.map((one) => ({ ...one, worker: worker.name, atMs })))
     }
   }
 
@@ -89,23 +83,20 @@ export class WorkerFleet {
   async #replaceOldest(): Promise<void> {
     const [oldest] = this.#live
     if (oldest === undefined) return
-    const startsFirst = this.#random.below(2) === 0
-    await this.#stops.spend(async () => {
-      if (startsFirst) this.#start()
-      await oldest.stop()
-    })
+    if (this.#random.below(2) === 0) this.#start()
+    await oldest.stop()
   }
 
   async #scale(): Promise<void> {
     this.#wantedCount = this.#random.below(WORKERS_MAX + 1)
     this.#context.trial.log(`the workers are scaled to ${this.#wantedCount}`)
-    for (const worker of this.#live.slice(this.#wantedCount)) await this.#stops.spend(() => worker.stop())
+    for (const worker of this.#live.slice(this.#wantedCount)) await worker.stop()
   }
 
   #kill(): void {
     const live = this.#live
     if (live.length === 0) return
     const worker = live[this.#random.below(live.length)]!
-    worker.kill({ isHostLost: this.#random.below(2) === 0 && this.#context.plan.workers.loseHosts })
+    worker.kill({ isHostLost: this.#random.below(2) === 0 })
   }
 }

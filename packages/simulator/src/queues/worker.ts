@@ -6,15 +6,12 @@ import type { ShareRecord } from '@ottla/client/consumer/share/share-record.ts'
 import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
 import { nameOf, type Place } from '../workloads/workload.ts'
 import { type Attempt, type Job, jobName } from './job-history.ts'
-import type { Shortage } from './late-jobs.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 
 /** An orchestrator kills a worker that has not stopped after this time. */
 const GRACE_MS = 6_000
 /** How often a slow handler checks whether it has to return. */
 const WORK_STEP_MS = 400
-
-type PartitionShortage = Place & Pick<Shortage, 'belowOffset'>
 
 export class Worker {
   /** Its host. */
@@ -26,10 +23,8 @@ export class Worker {
   readonly #stopping = new AbortController()
   readonly #exited = deferred<void>()
   readonly #running = new Set<Attempt>()
-  /** For each assigned partition, since when the worker has had it and got no job from it. */
+  /** For each partition, since when the worker has read it and got no job from it. */
   readonly #quietSinceMs = new Map<string, number>()
-  /** For each partition, the last offset that a waiting handler has got. */
-  readonly #received = new Map<string, PartitionShortage>()
   #client: Client | null = null
   #consumer: ShareConsumer | null = null
   #freeSinceMs = Infinity
@@ -59,20 +54,20 @@ export class Worker {
     return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
   }
 
-  /** The offsets that waiting handlers have got since the last call, and the partitions that had nothing for them since `sinceMs`. */
-  takeShortages(sinceMs: number): PartitionShortage[] {
-    const received = [...this.#received.values()]
-    this.#received.clear()
-    const quiet = this.#quietPlaces(sinceMs).map((place) => ({ ...place, belowOffset: Infinity }))
-    return this.freeSinceMs <= sinceMs ? [...received, ...quiet] : received
+  get assignment(): readonly Place[] {
+    return this.#consumer?.assignment ?? []
   }
 
-  /** Only calls of this method observe the assignment. */
-  #quietPlaces(sinceMs: number): Place[] {
-    const assignment = this.#consumer?.assignment ?? []
+  /**
+   * The partitions that have had nothing for a free handler since `sinceMs`. A worker reads all partitions of its topics that are `assigned`
+   * to any worker. Only calls of this method observe them.
+   */
+  quietPlaces(sinceMs: number, assigned: readonly Place[]): Place[] {
+    const assignment = assigned.filter(({ topic }) => this.assignment.length > 0 && this.topics.includes(topic))
     const names = new Set(assignment.map(nameOf))
     for (const name of this.#quietSinceMs.keys()) if (!names.has(name)) this.#quietSinceMs.delete(name)
     for (const name of names) if (!this.#quietSinceMs.has(name)) this.#quietSinceMs.set(name, this.#nowMs)
+    if (this.freeSinceMs > sinceMs) return []
     return assignment.filter((place) => this.#quietSinceMs.get(nameOf(place))! <= sinceMs)
   }
 
@@ -107,12 +102,11 @@ export class Worker {
     // Promise reactions of a killed process still run, and could open new connections.
     this.#stopping.abort()
     void this.#client?.[Symbol.asyncDispose]()
-    void this.#consumer?.leave()
     this.#exited.resolve()
   }
 
   async #work(client: Client): Promise<void> {
-    const { recordsMax, concurrency } = this.#context.plan.workers
+    const { recordsMax, concurrency, backoffMs } = this.#context.plan.workers
     const { signal } = this.#stopping
     this.#client = client
     if (this.hasExited) return await client[Symbol.asyncDispose]()
@@ -120,7 +114,7 @@ export class Worker {
     this.#consumer = consumer
     this.#freeSinceMs = this.#nowMs
     const handler = (record: ShareRecord): Promise<void> => this.#handle(record, client.ports.timers)
-    await consumer.forEach(handler, { signal, concurrency }).catch((error: Error) => {
+    await consumer.forEach(handler, { signal, concurrency, backoffMs: () => backoffMs }).catch((error: Error) => {
       if (signal.aborted) return
       this.#context.anomalies.push(`worker failed: forEach of ${this.name} rejects with ${error.stack}`)
     })
@@ -134,30 +128,25 @@ export class Worker {
     const job = this.#context.history.jobs[Number(record.value)]!
     const attempt = this.#begin(job, record)
     const fails = job.attempts.length <= job.failures
-    for (let leftMs = job.workMs; leftMs > 0 && !this.#mustReturn(attempt); leftMs -= WORK_STEP_MS) {
+    for (let leftMs = job.workMs; leftMs > 0 && !this.#context.draining.aborted; leftMs -= WORK_STEP_MS) {
       await timers.sleep(Math.min(leftMs, WORK_STEP_MS))
     }
     if (this.hasExited) return
     this.#end(attempt, fails ? 'released' : job.isInvalid ? 'rejected' : 'accepted')
+    const { cluster, history, anomalies } = this.#context
+    const exists = cluster.image.topicsById.has(job.topicId)
+    if (record.signal.aborted && exists && !history.isDisturbed(attempt.heldSinceMs, attempt.endMs)) {
+      anomalies.push(`lock lost: ${jobName(job)} on ${this.name}, without an outage: ${record.signal.reason}`)
+    }
     if (job.workMs > 0) this.#context.trial.log(`${this.name} has ${attempt.outcome} job ${job.id}`)
     if (fails) throw new Error('The job has failed')
     if (job.isInvalid) record.reject()
   }
 
-  /** Without the known fault `lost-lock-fails-other-renewals`, a handler whose lock may be lost returns when the outage ends. */
-  #mustReturn({ heldSinceMs }: Attempt): boolean {
-    const { draining, plan, history } = this.#context
-    if (draining.aborted) return true
-    return !plan.handlers.outliveLocks && !history.hasOpenOutage && history.isDisturbed(heldSinceMs, this.#nowMs)
-  }
-
-  #begin(job: Job, { topic, partition, offset, deliveryCount }: ShareRecord): Attempt {
+  #begin(job: Job, { deliveryCount }: ShareRecord): Attempt {
     const { history, plan, trial } = this.#context
     const startMs = this.#nowMs
-    if (this.#freeSinceMs < startMs) {
-      this.#heldSinceMs = startMs
-      this.#received.set(nameOf(job), { topic, partition, belowOffset: offset })
-    }
+    if (this.#freeSinceMs < startMs) this.#heldSinceMs = startMs
     const attempt: Attempt = {
       worker: this.name,
       heldSinceMs: this.#heldSinceMs,

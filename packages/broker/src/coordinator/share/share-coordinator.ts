@@ -32,6 +32,7 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
       makeMachine: (index) =>
         new ShareMachine({
           settings,
+          probes: parts.probes,
           partitionCountOf: (topicId) => image().topicsById.get(topicId)?.partitions.length,
           onOldRecords: (neededOffset) => void this.#deleteRecords(index, neededOffset),
         }),

@@ -114,6 +114,7 @@ test('a written state is there after a fail-over', () => {
   world.load()
   assert.deepEqual(world.read(7), before)
   assert.deepEqual(before, {
+    ...NO_STATE,
     ...{ snapshotEpoch: 0, stateEpoch: 1, leaderEpoch: 7, startOffset: 3, deliveryCompleteCount: 2 },
     ...{ writerEpoch: 9, batches: [RELEASED, ACCEPTED], createdMs: 1_000_000, writtenMs: 1_000_000 },
   })
@@ -262,4 +263,23 @@ test('after any history, a machine that is loaded from the remaining log has the
       assert.deepEqual([world.summary(0), world.summary(1)], before)
     }
   })
+})
+
+test('a state that no record could hold is stored in slices, and survives pruning and failovers', () => {
+  const world = new World()
+  world.initialize(1, 0)
+  const [writes, runs] = [40, 5_000]
+  for (let write = 0; write < writes; write++) {
+    // Each write finishes records all over the partition.
+    const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
+    world.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
+    assert.ok(world.log.every(({ record }) => record.value!.length < 600_000))
+    world.fire('old records')
+    if (write % 13 === 0) world.load()
+  }
+  assert.ok(world.log.length < 20, 'Old records are deleted')
+  world.write({ startOffset: 0, batches: [{ ...RELEASED, firstOffset: 1, lastOffset: 2, deliveryCount: 3 }] })
+  world.load()
+  const { finished, batches } = world.summary() as SharePartitionState
+  assert.deepEqual([finished.size, batches.map(({ firstOffset }) => firstOffset)], [writes * runs, [2]])
 })

@@ -12,6 +12,7 @@
 import { assert } from '@ottla/base/assert.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { ImageChange } from '../../metadata/image/topic-changes.ts'
+import type { WithProbes } from '../../probes/probes.ts'
 import {
   answer,
   answerError,
@@ -28,6 +29,7 @@ import {
   coordinatorKey,
   decodeShareStateRecord,
   NO_STATE,
+  PLAIN_RUNS_MAX,
   type SharePartitionId,
   type SharePartitionState,
   type StateUpdate,
@@ -37,6 +39,7 @@ import {
   updated,
   updateRecord,
 } from './share-partition-state.ts'
+import { withSlice } from './stored-records.ts'
 
 export interface ShareStateSettings {
   /** `share.coordinator.snapshot.update.records.per.snapshot` */
@@ -47,7 +50,7 @@ export interface ShareStateSettings {
   readonly deletionMs: number
 }
 
-export interface ShareMachineOptions {
+export interface ShareMachineOptions extends WithProbes {
   readonly settings: () => ShareStateSettings
   /** The number of partitions of a topic in the newest image; undefined if it does not exist. */
   readonly partitionCountOf: (topicId: string) => number | undefined
@@ -76,8 +79,10 @@ interface Entry {
   stateEpoch: number
   /** The updates since the last snapshot. */
   updates: number
-  /** Of the last snapshot, or in front of it. */
+  /** The state can be rebuilt from here: the last snapshot, or the first one of the last complete round of slices. */
   snapshotOffset: number
+  /** Of the first snapshot of the current round of slices. */
+  roundOffset: number
 }
 
 export class ShareMachine implements Machine {
@@ -107,16 +112,24 @@ export class ShareMachine implements Machine {
         this.#entries.delete(key)
         return
       case 'snapshot': {
-        const { state } = decoded
+        const { slice } = decoded
+        const state = {
+          ...decoded.state,
+          ...(slice && withSlice(decoded.state, { slice, before: known?.state ?? NO_STATE })),
+        }
+        if (slice !== null) this.#options.probes?.reach('share.snapshot-sliced')
+        const isInRound = slice !== null && known !== undefined && known.state.nextSliceOffset !== UNKNOWN
+        const roundOffset = isInRound ? known.roundOffset : baseOffset
+        const snapshotOffset = state.nextSliceOffset === UNKNOWN ? roundOffset : (known?.snapshotOffset ?? baseOffset)
         const leaderEpoch = Math.max(known?.leaderEpoch ?? UNKNOWN, state.leaderEpoch)
         const stateEpoch = Math.max(known?.stateEpoch ?? UNKNOWN, state.stateEpoch)
-        this.#entries.set(key, { id, state, leaderEpoch, stateEpoch, updates: 0, snapshotOffset: baseOffset })
+        this.#entries.set(key, { id, state, leaderEpoch, stateEpoch, updates: 0, snapshotOffset, roundOffset })
         return
       }
       case 'update':
         // The snapshot in front of it was deleted, because a later one follows.
         if (known === undefined) return
-        known.state = updated(known.state, decoded.update)
+        known.state = updated(known.state, decoded.update, this.#runsMax)
         known.leaderEpoch = Math.max(known.leaderEpoch, decoded.update.leaderEpoch)
         known.updates++
     }
@@ -162,14 +175,13 @@ export class ShareMachine implements Machine {
     const isCopy = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
     if (isCopy) return step({ answers: [answer(ticket, null)] })
     const record = snapshotRecord(id, {
+      ...NO_STATE,
       snapshotEpoch: known === undefined ? 0 : known.state.snapshotEpoch + 1,
       stateEpoch,
       leaderEpoch: 0,
       startOffset,
       // Behind a known start nothing is finished yet.
       deliveryCompleteCount: startOffset === UNKNOWN ? UNKNOWN : 0,
-      writerEpoch: UNKNOWN,
-      batches: [],
       createdMs: nowMs,
       writtenMs: nowMs,
     })
@@ -193,11 +205,11 @@ export class ShareMachine implements Machine {
     if (leaderEpoch === known.leaderEpoch) return step({ answers })
     const { startOffset, deliveryCompleteCount, writerEpoch } = state
     const update = { leaderEpoch, startOffset, deliveryCompleteCount, writerEpoch, batches: [] }
-    return step({ records: [this.#record(known, update, nowMs)], answers })
+    return step({ records: this.#records(known, update, nowMs), answers })
   }
 
   write(request: WriteRequest, ticket: Ticket<null>, nowMs: number): Step {
-    const { id, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount, batches } = request
+    const { id, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount, batches, dueIndex = null } = request
     const negative = negativeNumber(id, { leaderEpoch, stateEpoch })
     if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
     const known = this.#entries.get(coordinatorKey(id))
@@ -213,8 +225,9 @@ export class ShareMachine implements Machine {
       deliveryCompleteCount,
       writerEpoch: leaderEpoch,
       batches,
+      dueIndex,
     }
-    return step({ records: [this.#record(known, update, nowMs)], answers: [answer(ticket, null)] })
+    return step({ records: this.#records(known, update, nowMs), answers: [answer(ticket, null)] })
   }
 
   /** NO_STATE if there is none. */
@@ -237,10 +250,18 @@ export class ShareMachine implements Machine {
     return partition < (this.#options.partitionCountOf(topicId) ?? 0)
   }
 
-  #record({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord {
-    if (updates < this.#options.settings().updatesPerSnapshot) return updateRecord(id, state.snapshotEpoch, update)
+  /** A snapshot replaces the update, unless it has only a slice: the update may finish records of other slices. */
+  #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
+    if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]
     const snapshotEpoch = state.snapshotEpoch + 1
-    return snapshotRecord(id, { ...updated(state, update), snapshotEpoch, createdMs: nowMs, writtenMs: nowMs })
+    const next = { ...updated(state, update, this.#runsMax), snapshotEpoch, createdMs: nowMs, writtenMs: nowMs }
+    const snapshot = snapshotRecord(id, next, this.#runsMax)
+    if (next.finished.runCount <= this.#runsMax) return [snapshot]
+    return [updateRecord(id, state.snapshotEpoch, { ...update, dueIndex: null }), snapshot]
+  }
+
+  get #runsMax(): number {
+    return this.#options.probes?.knob('share.snapshot-runs-max') ?? PLAIN_RUNS_MAX
   }
 
   #deletedTopics(): TimerStart {
@@ -268,7 +289,7 @@ export class ShareMachine implements Machine {
       // A snapshot from the future was written before the clock was set back.
       const isOld = Math.abs(nowMs - state.writtenMs) >= this.#options.settings().coldSnapshotMs
       const snapshot = { ...state, snapshotEpoch: state.snapshotEpoch + 1, writtenMs: nowMs }
-      if (isOld && !records.take(snapshotRecord(id, snapshot))) break
+      if (isOld && !records.take(snapshotRecord(id, snapshot, this.#runsMax))) break
     }
     return step({
       records: records.taken,

@@ -7,7 +7,14 @@ import type { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-sh
 import type { RequestOf } from '@ottla/protocol/codec.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { ShareCoordinator } from './share-coordinator.ts'
-import { coordinatorKey, NO_STATE, type SharePartitionId, type SharePartitionState } from './share-partition-state.ts'
+import {
+  coordinatorKey,
+  NO_STATE,
+  PLAIN_RUNS_MAX,
+  type SharePartitionId,
+  type SharePartitionState,
+} from './share-partition-state.ts'
+import { plainBatches } from './stored-records.ts'
 
 /** What a result says that has failed. */
 const NOT_READ: SharePartitionState = { ...NO_STATE, startOffset: 0 }
@@ -79,8 +86,11 @@ export function summarizeStates(coordinator: ShareCoordinator, request: RequestO
   )
 }
 
-function readFields({ stateEpoch, startOffset, writerEpoch, batches }: SharePartitionState) {
-  return { stateEpoch, startOffset, writerEpoch, stateBatches: batches }
+function readFields(state: SharePartitionState) {
+  const { stateEpoch, startOffset, writerEpoch, dueIndex, batches } = state
+  const plain = plainBatches(state, PLAIN_RUNS_MAX)
+  const finished = plain === null ? state.finished.encode().bytes : null
+  return { stateEpoch, startOffset, writerEpoch, dueIndex, finished, stateBatches: plain ?? batches }
 }
 
 function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }: SharePartitionState) {

@@ -10,6 +10,7 @@
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { OffsetSet } from '@ottla/base/offset-set.ts'
 import { repeat } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
@@ -90,11 +91,14 @@ export class ShareStates implements Disposable {
   async read(
     id: SharePartitionId,
     leaderEpoch: number,
-  ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'startOffset' | 'writerEpoch' | 'batches'>> {
+  ): Promise<
+    Pick<SharePartitionState, 'stateEpoch' | 'startOffset' | 'writerEpoch' | 'batches' | 'finished' | 'dueIndex'>
+  > {
     const asked = { api: ReadShareGroupState, answer: readStates }
     const { stateBatches: batches, ...read } = await this.#ask(asked, id, { leaderEpoch })
-    const { stateEpoch, startOffset, writerEpoch } = read
-    return { stateEpoch, startOffset, writerEpoch, batches }
+    const { stateEpoch, startOffset, writerEpoch, dueIndex } = read
+    const finished = read.finished === null ? new OffsetSet() : OffsetSet.decode(read.finished)
+    return { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex }
   }
 
   /** For the leader of the partition. */

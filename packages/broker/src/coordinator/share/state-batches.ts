@@ -11,7 +11,7 @@ export interface StateBatch {
   readonly firstOffset: number
   /** Inclusive. */
   readonly lastOffset: number
-  /** 0: available, 2: acknowledged, 4: archived. An acquired record is not stored as such. */
+  /** 0: available, 2: acknowledged, 3: archiving, 4: archived. An acquired record is not stored as such. */
   readonly deliveryState: number
   readonly deliveryCount: number
 }

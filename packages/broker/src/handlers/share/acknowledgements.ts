@@ -1,6 +1,6 @@
 /** The acknowledgements in a request of a share consumer, for each partition: checked, and taken by the share partition. */
 import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol/errors.ts'
-import type { AcknowledgedBatch } from '../../share/acknowledged-batches.ts'
+import { ACK_TYPES, type AcknowledgedBatch } from '../../share/acknowledged-batches.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/context.ts'
 
@@ -87,6 +87,10 @@ function areValid(batches: readonly AcknowledgedBatch[], { context, isRenewAck }
     const isInOrder = firstOffset <= batch.lastOffset && firstOffset >= lastOffset
     lastOffset = batch.lastOffset
     const areAllNamed = types.length === 1 || types.length === batch.lastOffset - firstOffset + 1
-    return isInOrder && areAllNamed && types.every((type) => type >= 0 && type <= typeMax)
+    return (
+      isInOrder &&
+      areAllNamed &&
+      types.every((type) => (type >= 0 && type <= typeMax) || type === ACK_TYPES.unprocessed)
+    )
   })
 }

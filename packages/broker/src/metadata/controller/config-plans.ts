@@ -24,7 +24,12 @@ import type { AlterConfig, ConfigChange } from '../commands/controller-client.ts
 import { CORDONED_SETTING, EVERY_DIRECTORY } from '../image/cordoned-brokers.ts'
 import { configDocumentKey, encodeConfig, encodeTopic, topicKey } from '../image/documents.ts'
 import { levelForLinks } from '../image/features.ts'
-import { type ConfigResourceType, dynamicConfig, type MetadataImage } from '../image/metadata-image.ts'
+import {
+  type ConfigResourceType,
+  createdRevisionOf,
+  dynamicConfig,
+  type MetadataImage,
+} from '../image/metadata-image.ts'
 import { topicNameProblem } from '../image/topic-names.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
@@ -78,7 +83,12 @@ function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerCo
   checkTiering(image, { before: own, after: configs }, config)
   checkInternalPolicy(topic.name, { before: own, after: configs }, config)
   const { id, name, revision, partitions } = topic
-  const value = encodeTopic({ name, configs, partitionCount: partitions.length })
+  const value = encodeTopic({
+    name,
+    configs,
+    partitionCount: partitions.length,
+    createdRevision: createdRevisionOf(topic),
+  })
   return [{ ifRevision: [{ key: topicKey(id), revision }], puts: [{ key: topicKey(id), value }], deletes: [] }]
 }
 

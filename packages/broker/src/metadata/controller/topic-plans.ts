@@ -26,6 +26,7 @@ import {
 } from '../image/documents.ts'
 import { levelForDiskless, levelForLinks } from '../image/features.ts'
 import {
+  createdRevisionOf,
   dynamicConfig,
   isEligible,
   type MetadataImage,
@@ -430,7 +431,15 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
   const head: ChangeSet = {
     ifRevision: [{ key: topicKey(id), revision: topic.revision }],
     puts: [
-      { key: topicKey(id), value: encodeTopic({ name, configs, partitionCount: partitions.length + added.length }) },
+      {
+        key: topicKey(id),
+        value: encodeTopic({
+          name,
+          configs,
+          partitionCount: partitions.length + added.length,
+          createdRevision: createdRevisionOf(topic),
+        }),
+      },
     ],
     deletes: [],
   }

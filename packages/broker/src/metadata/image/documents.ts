@@ -25,7 +25,7 @@
  *   silent/<id>/<by>           { v, sign }                         leader <id> does not answer its follower <by>; sign: the
  *                                                                  revision of the leader's session key; tied to <by>'s lease
  *   names/<name>               { v, id }                           prevents two topics of one name
- *   topics/<id>                { v, name, partitions, configs }    partitions: their number
+ *   topics/<id>                { v, name, partitions, configs, createdRevision? }    partitions: their number
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
  *                                                                  while one of them is reassigned: its row goes on
@@ -167,6 +167,8 @@ export interface TopicDocument {
   readonly name: string
   readonly partitionCount: number
   readonly configs: ReadonlyMap<string, string>
+  /** Left out in the first version of the document, whose own revision it is. */
+  readonly createdRevision?: number | undefined
 }
 
 export function encodeCluster(clusterId: string): string {
@@ -297,7 +299,8 @@ export function encodeName(id: Uuid): string {
 }
 
 export function encodeTopic(topic: TopicDocument): string {
-  return encode({ name: topic.name, partitions: topic.partitionCount, configs: Object.fromEntries(topic.configs) })
+  const { name, partitionCount: partitions, createdRevision } = topic
+  return encode({ name, partitions, configs: Object.fromEntries(topic.configs), createdRevision })
 }
 
 export function decodeTopic(key: string, text: string): TopicDocument {
@@ -306,6 +309,7 @@ export function decodeTopic(key: string, text: string): TopicDocument {
     name: stringOf(fields['name']),
     partitionCount: numberOf(fields['partitions']),
     configs: textMap(fields['configs']),
+    ...(fields['createdRevision'] !== undefined && { createdRevision: numberOf(fields['createdRevision']) }),
   }
 }
 

@@ -169,8 +169,9 @@ class Draft {
         ? joinPartitions(partitionsDocuments, { id, count })
         : before.partitions
     if (changed === undefined) return { ...before!, partitions }
-    const { name, configs } = changed.document
-    return { id, name, internal: isInternalTopic(name), configs, partitions, revision: changed.revision }
+    const { name, configs, createdRevision } = changed.document
+    const topic = { id, name, internal: isInternalTopic(name), configs, partitions, revision: changed.revision }
+    return createdRevision === undefined ? topic : { ...topic, createdRevision }
   }
 
   #writable<

@@ -129,6 +129,13 @@ export interface TopicImage {
   readonly partitions: readonly PartitionImage[]
   /** The revision of the topic's document, which every change of it compares. */
   readonly revision: number
+  /** See `createdRevisionOf`. */
+  readonly createdRevision?: number
+}
+
+/** The revision at which the topic was created. For a topic that an earlier release has changed, that of its last such change. */
+export function createdRevisionOf(topic: TopicImage): number {
+  return topic.createdRevision ?? topic.revision
 }
 
 /** A document with consecutive partitions. Its topic may not exist yet, or any more: see `documents.ts`. */

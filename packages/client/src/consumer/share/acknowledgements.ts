@@ -1,55 +1,117 @@
-/** Owns what is still to be told to a broker about the records of one member: by partition, in the order of the offsets. */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { ACKNOWLEDGE_TYPES } from './share-record.ts'
+/**
+ * Owns the acknowledgements that a member has not sent to a broker yet, and the calls that wait for their outcome.
+ *
+ * A broker rejects all acknowledgements of a partition if one of them is for a lost lock. Records that got their lock in the same response
+ * keep or lose it together. So after a rejection each such set is retried in a request of its own, and a lost lock harms no other record.
+ */
+import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import type { HeldRecord } from './held-record.ts'
+
+/** Kafka's numbers. `unprocessed` is Ottla's own: a release that does not count as a delivery. */
+const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
+
+export type AcknowledgeType = keyof typeof TYPES
 
 export interface AcknowledgedPlace {
   readonly topicId: string
   readonly partition: number
 }
 
-export interface AcknowledgedBatch {
-  readonly firstOffset: number
-  readonly lastOffset: number
-  readonly acknowledgeTypes: number[]
+export interface Acknowledgement {
+  readonly held: HeldRecord
+  readonly type: AcknowledgeType
+  /** Whether it was in a request that the broker has rejected. */
+  readonly isSuspect: boolean
+}
+
+interface Flush {
+  readonly open: Set<HeldRecord>
+  error: Error | null
+  readonly flushed: Deferred<void>
 }
 
 export class Acknowledgements {
-  readonly #byPlace = new Map<string, { readonly place: AcknowledgedPlace; readonly types: Map<number, number> }>()
+  readonly #unsent = new Map<HeldRecord, Acknowledgement>()
+  /** Records that were settled since the last flush, and have no outcome yet. */
+  #open = new Set<HeldRecord>()
+  /** The first failure since the last flush. */
+  #error: Error | null = null
+  readonly #flushes = new Set<Flush>()
 
   get isEmpty(): boolean {
-    return this.#byPlace.size === 0
+    return this.#unsent.size === 0
   }
 
-  get hasRenewals(): boolean {
-    return this.#byPlace.values().some(({ types }) => types.values().some((type) => type === ACKNOWLEDGE_TYPES.renew))
+  /** A renewal cannot go with a fetch, and retries must not wait for one. */
+  get needsOwnRequest(): boolean {
+    return this.#unsent.values().some(({ type, isSuspect }) => type === 'renew' || isSuspect)
   }
 
-  /** A later word about the same record replaces the earlier one. */
-  add(place: AcknowledgedPlace, offset: number, type: number): void {
-    const { types } = getOrInsert(this.#byPlace, `${place.partition} ${place.topicId}`, () => ({
-      place,
-      types: new Map(),
-    }))
-    types.set(offset, type)
+  /** Replaces an earlier renewal of the record. */
+  add(held: HeldRecord, type: AcknowledgeType): void {
+    this.#unsent.set(held, { held, type, isSuspect: this.#unsent.get(held)?.isSuspect ?? false })
+    if (type !== 'renew') this.#open.add(held)
   }
 
-  /** As if each of the others were added now. */
-  addAll(others: Acknowledgements): void {
-    for (const { place, types } of others.#byPlace.values()) {
-      for (const [offset, type] of types) this.add(place, offset, type)
+  /** Unless the record has a newer acknowledgement. */
+  retry(one: Acknowledgement): void {
+    if (!one.held.isLost) this.#unsent.set(one.held, { ...one, type: this.#unsent.get(one.held)?.type ?? one.type })
+  }
+
+  /** Removes and returns the acknowledgements for one request, by `keyOf` their partition. */
+  take(): Map<string, Acknowledgement[]> {
+    const taken = Map.groupBy(this.#unsent.values(), ({ held }) => held.key)
+    for (const [key, all] of taken) {
+      const lock = all.find(({ isSuspect }) => isSuspect)?.held.lock
+      const sent = lock === undefined ? all : all.filter(({ held }) => held.lock === lock)
+      for (const { held } of sent) this.#unsent.delete(held)
+      taken.set(key, sent)
+    }
+    return taken
+  }
+
+  /** Nothing more is sent about the record. `error` is null if the broker has stored its acknowledgement. */
+  end(held: HeldRecord, error: Error | null): void {
+    this.#unsent.delete(held)
+    if (this.#open.delete(held)) this.#error ??= error
+    for (const flush of this.#flushes) {
+      if (!flush.open.delete(held)) continue
+      flush.error ??= error
+      this.#settle(flush)
     }
   }
 
-  /** Neighbours with the same type are one batch. */
-  batches(): { readonly place: AcknowledgedPlace; readonly batches: AcknowledgedBatch[] }[] {
-    return Array.from(this.#byPlace.values(), ({ place, types }) => {
-      const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
-      for (const [offset, type] of [...types].sort(([left], [right]) => left - right)) {
-        const last = batches.at(-1)
-        if (last?.lastOffset === offset - 1 && last.acknowledgeTypes[0] === type) last.lastOffset = offset
-        else batches.push({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] })
-      }
-      return { place, batches }
-    })
+  /** Resolves when all records that were settled since the last flush are stored. Rejects if some may not be. */
+  flush(): Promise<void> {
+    const flush = { open: this.#open, error: this.#error, flushed: deferred<void>() }
+    this.#open = new Set()
+    this.#error = null
+    // An earlier flush may still wait for its records, and reports their failure.
+    const earlier = Array.from(this.#flushes, ({ flushed }) => flushed.promise)
+    this.#flushes.add(flush)
+    this.#settle(flush)
+    return Promise.allSettled([...earlier, flush.flushed.promise]).then(() => flush.flushed.promise)
   }
+
+  #settle(flush: Flush): void {
+    if (flush.open.size > 0) return
+    this.#flushes.delete(flush)
+    if (flush.error === null) flush.flushed.resolve()
+    else flush.flushed.reject(flush.error)
+  }
+}
+
+/** The acknowledgements of one partition as the protocol has them. Consecutive offsets with the same type are one batch. */
+export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
+  const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
+  for (const { held, type } of acknowledgements.toSorted((a, b) => a.held.offset - b.held.offset)) {
+    const last = batches.at(-1)
+    if (last?.lastOffset === held.offset - 1 && last.acknowledgeTypes[0] === TYPES[type]) last.lastOffset = held.offset
+    else batches.push({ firstOffset: held.offset, lastOffset: held.offset, acknowledgeTypes: [TYPES[type]] })
+  }
+  return batches
+}
+
+export function keyOf({ topicId, partition }: AcknowledgedPlace): string {
+  return `${partition} ${topicId}`
 }

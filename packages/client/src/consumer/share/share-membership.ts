@@ -22,6 +22,8 @@ export interface ShareMembershipOptions {
   readonly coordinator: Coordinator
   readonly topics: readonly string[]
   readonly onAssigned: (partitions: readonly SharedPartition[]) => void
+  /** The group has a new epoch: its members or its partitions have changed. */
+  readonly onEpoch: () => void
 }
 
 const JOIN_EPOCH = 0
@@ -38,6 +40,7 @@ export class ShareMembership {
   readonly #topics: SubscribedTopics
   readonly #due: WakeableSleep
   #epoch = JOIN_EPOCH
+  #reportedEpoch = JOIN_EPOCH
   #intervalMs = HEARTBEAT_INTERVAL_MS
   #saysTopics = true
   #failures = 0
@@ -100,10 +103,14 @@ export class ShareMembership {
     this.#saysTopics = false
     this.#epoch = answer.memberEpoch
     this.#intervalMs = answer.heartbeatIntervalMs
+    if (this.#reportedEpoch !== this.#epoch) {
+      await this.#topics.look({ now: true, signal })
+      this.#reportedEpoch = this.#epoch
+      this.#options.onEpoch()
+    }
     if (answer.assignment === null) return
     const assigned: SharedPartition[] = []
     for (const { topicId, partitions } of answer.assignment.topicPartitions) {
-      await this.#topics.look({ signal })
       const topic = await this.#topics.nameOf(topicId, { signal })
       // The next heartbeat names the topics again, and the coordinator answers it with the assignment.
       if (topic === null) this.#saysTopics = true

@@ -1,16 +1,14 @@
 /** Owns a record that a share group has given to this member, and what the program says about it. */
 import type { RecordHeader } from '@ottla/protocol/records/record.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
-
-/** Kafka's numbers. */
-export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
-
-export type Acknowledgement = Exclude<keyof typeof ACKNOWLEDGE_TYPES, 'gap'>
+import type { HeldRecord } from './held-record.ts'
+import type { HeldRecords } from './held-records.ts'
 
 export interface Delivered {
   readonly record: ConsumerRecord
   readonly deliveryCount: number
-  readonly tell: (record: ShareRecord, acknowledgement: Acknowledgement) => void
+  readonly held: HeldRecord
+  readonly records: HeldRecords
 }
 
 /**
@@ -27,11 +25,11 @@ export class ShareRecord implements ConsumerRecord {
   readonly headers: readonly RecordHeader[]
   /** How often the group has delivered the record, with this time. */
   readonly deliveryCount: number
-  readonly #tell: Delivered['tell']
-  #isSettled = false
+  readonly #held: HeldRecord
+  readonly #records: HeldRecords
 
   /** @internal */
-  constructor({ record, deliveryCount, tell }: Delivered) {
+  constructor({ record, deliveryCount, held, records }: Delivered) {
     this.topic = record.topic
     this.partition = record.partition
     this.offset = record.offset
@@ -40,37 +38,40 @@ export class ShareRecord implements ConsumerRecord {
     this.value = record.value
     this.headers = record.headers
     this.deliveryCount = deliveryCount
-    this.#tell = tell
+    this.#held = held
+    this.#records = records
+  }
+
+  /**
+   * Aborts when the record's lock is lost or cannot be renewed, for example after a restart of the broker. Another member may then get the
+   * record, so a long handler should stop.
+   */
+  get signal(): AbortSignal {
+    return this.#held.signal
   }
 
   /** Whether the program has accepted, released or rejected the record. */
   get isSettled(): boolean {
-    return this.#isSettled
+    return this.#held.isSettled
   }
 
   /** The record is processed. No member gets it again. */
   accept(): void {
-    this.#settle('accept')
+    this.#records.acknowledge(this.#held, 'accept')
   }
 
   /** Another member may try, or this one again. After too many deliveries, 5 by default, the group gives the record up. */
   release(): void {
-    this.#settle('release')
+    this.#records.acknowledge(this.#held, 'release')
   }
 
   /** Nobody can process the record. No member gets it again. */
   reject(): void {
-    this.#settle('reject')
+    this.#records.acknowledge(this.#held, 'reject')
   }
 
   /** Begins the time of the lock anew. Needs Kafka 4.2. */
   renew(): void {
-    if (!this.#isSettled) this.#tell(this, 'renew')
-  }
-
-  #settle(acknowledgement: Acknowledgement): void {
-    if (this.#isSettled) return
-    this.#isSettled = true
-    this.#tell(this, acknowledgement)
+    this.#records.acknowledge(this.#held, 'renew')
   }
 }

@@ -1,158 +1,137 @@
 /**
- * Owns the share session of a member with one broker: one request after another, each with the acknowledgements that have come together
- * since the last. The broker gives records while the program has none; otherwise the session only acknowledges.
+ * Owns the share session of a member with one broker: one request after another, each with the acknowledgements that have accumulated
+ * since the last. The session fetches while a handler is free; otherwise it only acknowledges.
  *
  * A session has an epoch, which counts the requests. After an error a new session begins. The member keeps the records that it has, unless
  * the connection was lost: then the broker gives them to others.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { pause } from '@ottla/base/time/repeat.ts'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import {
-  BATCH_MALFORMED,
-  batchAttributes,
-  batchLastOffset,
-  checkCrc,
-  isControl,
-  nextBatchAt,
-} from '@ottla/protocol/records/batch.ts'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
+import { DisposedError, UnsupportedVersionError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import { WakeableSleep } from '../group/wakeable-sleep.ts'
-import { SingleRecords } from '../single-records.ts'
-import { type AcknowledgedPlace, Acknowledgements } from './acknowledgements.ts'
+import { type AcknowledgedPlace, type Acknowledgement, batchesOf, keyOf } from './acknowledgements.ts'
+import { acquiredOffsets } from './acquired-records.ts'
+import { HeldRecord, type Lock } from './held-record.ts'
+import { HeldRecords, type HeldRecordsOptions, PARTITION_LOST } from './held-records.ts'
 import type { SharedPartition } from './share-membership.ts'
-import { ACKNOWLEDGE_TYPES, ShareRecord } from './share-record.ts'
+import { ShareRecord } from './share-record.ts'
 
-/** How long a member has a record for itself. */
-export interface Lock {
-  readonly lockMs: number
-  /** By the client's clock. It is not later than at the broker. */
-  readonly endMs: number
+/** A record that the broker has delivered. */
+export interface Delivery {
+  readonly record: ShareRecord
+  readonly held: HeldRecord
+  readonly session: ShareSession
 }
 
-export interface ShareSessionOptions {
+export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'> {
   readonly client: Client
   readonly nodeId: number
   readonly groupId: string
   readonly memberId: string
-  readonly recordsMax: number
   /** The partitions that the member reads from this broker. */
   readonly partitions: () => readonly SharedPartition[]
-  /** Whether the program waits for records. */
-  readonly isWanted: () => boolean
-  readonly onRecords: (records: readonly ShareRecord[], lock: Lock) => void
-  /** The locks of these records have begun anew. */
-  readonly onRenewed: (records: ReadonlySet<ShareRecord>, lock: Lock) => void
-  /** The metadata names another leader, or has to be asked for one. */
+  /** How many records to fetch now. */
+  readonly wantedCount: (session: ShareSession) => number
+  readonly onRecords: (deliveries: readonly Delivery[]) => void
+  /** The metadata names another leader, or has to be requested. */
   readonly onMoved: () => void
-  /** Others get the records that the member has from this broker, of one partition or of all. */
-  readonly onLost: (place: AcknowledgedPlace | null) => void
-  /** Records were not acknowledged: the group delivers them again. */
-  readonly onRefused: (error: Error) => void
 }
 
 /** How long a broker waits for records, in ms. */
 const WAIT_MS = 500
 const BYTES_MAX = 16 * 1024 * 1024
-/** A session without work looks again after this time, in ms. It is woken when there is some. */
+/** A session without work checks again after this time, in ms. It is woken when there is some. */
 const IDLE_MS = 1_000
 const FINAL_EPOCH = -1
 const EPOCH_MAX = 2_147_483_647
+/** `shareAcquireMode`: never more than `maxRecords`. */
+const RECORD_LIMIT = 1
 
-/** The broker has another session, or none. Acknowledgements count in the next one. */
-const SESSION_ERRORS: ReadonlySet<ErrorName> = new Set([
-  'SHARE_SESSION_NOT_FOUND',
-  'INVALID_SHARE_SESSION_EPOCH',
-  'SHARE_SESSION_LIMIT_REACHED',
-])
+/** The broker still has the member's records. Acknowledgements are sent in the next session. */
+const SESSION_ERRORS: ReadonlySet<ErrorName> = new Set(['INVALID_SHARE_SESSION_EPOCH', 'SHARE_SESSION_LIMIT_REACHED'])
 
-/** Another broker leads the partition, and does not know who has its records. */
-const LEADER_ERRORS: ReadonlySet<ErrorName> = new Set(['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'])
+/** The acknowledgements of a request, by `keyOf` their partition. */
+type Sent = ReadonlyMap<string, readonly Acknowledgement[]>
+type Connection = Awaited<ReturnType<Client['connections']['to']>>
 
-type FetchedTopics = ResponseOf<typeof ShareFetch>['responses']
+interface Response<Row> {
+  readonly acquisitionLockTimeoutMs: number
+  readonly responses: readonly { readonly topicId: string; readonly partitions: readonly Row[] }[]
+}
 
 export class ShareSession {
+  readonly records: HeldRecords
+  /** The group's `share.delivery.count.limit`. Null unless the broker is Ottla's, and takes unprocessed records back without a count. */
+  deliveriesMax: number | null = null
   readonly #options: ShareSessionOptions
   readonly #lane: Lane
   readonly #due: WakeableSleep
   #epoch = 0
   /** The partitions that the broker knows of, by `keyOf`. */
   #known = new Map<string, AcknowledgedPlace>()
-  #acknowledgements = new Acknowledgements()
-  #renewals: Renewal[] = []
   /** When the last request was sent. */
   #sentMs = 0
-  /** How often the program has said something about a record. */
-  #saidCount = 0
-  /** How much of it was sent. */
-  #sentCount = 0
-  #flushes: Flush[] = []
-  #flushedCount = 0
-  /** What was not stored since the last flush. */
-  #refused: Refused | null = null
+  /** Requests in a row that have failed, or have returned nothing but errors. */
   #failures = 0
+  #isWoken = false
 
   constructor(options: ShareSessionOptions) {
     this.#options = options
     const { connections, ports } = options.client
     this.#lane = connections.newLane('reader')
     this.#due = new WakeableSleep(ports.timers)
+    this.records = new HeldRecords({ clock: ports.clock, onUnsent: () => this.wake(), onFailed: options.onFailed })
   }
 
   wake(): void {
-    this.#due.wake()
+    if (!this.#isWoken) this.#due.wake()
+    this.#isWoken = true
   }
 
   /**
-   * Resolves after the request during which `stop` aborts. `cut` ends also that. Rejects with DecompressionError; other errors are overcome,
-   * or told to `onRefused`.
+   * Resolves after the request during which `stop` aborts. `cut` ends also that. Rejects with DecompressionError, or with DisposedError if
+   * the client is disposed. It overcomes other errors.
    */
   async run({ stop: signal, cut }: { readonly stop: AbortSignal; readonly cut: AbortSignal }): Promise<void> {
     const { backoff, ports } = this.#options.client
     while (!signal.aborted) {
-      const hasWorked = await this.#turn(cut)
-      const againMs = backoffMs(Math.max(1, this.#failures), { backoff, random: ports.random })
-      if (this.#failures > 0) await this.#due.sleep(againMs, signal).catch(() => undefined)
-      else if (!hasWorked) await this.#due.sleep(IDLE_MS, signal).catch(() => undefined)
+      this.#isWoken = false
+      if (!(await this.#turn(cut))) {
+        if (!this.#isWoken) await this.#due.sleep(IDLE_MS, signal).catch(() => undefined)
+      } else if (this.#failures > 0) {
+        const delayMs = Math.min(backoffMs(this.#failures, { backoff, random: ports.random }), WAIT_MS)
+        await pause(delayMs, { timers: ports.timers, signal })
+      }
     }
-  }
-
-  /** Resolves when everything that was said since the last flush is stored. Rejects if a part of it may not be. */
-  flush(): Promise<void> {
-    const flushed = deferred<void>()
-    this.#flushes.push({ from: this.#flushedCount, until: this.#saidCount, flushed })
-    this.#flushedCount = this.#saidCount
-    this.wake()
-    return flushed.promise
   }
 
   /** Call it when `run` has ended. The broker gives all records that are not acknowledged to others. */
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    const { client } = this.#options
     try {
+      while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
       if (this.#epoch > 0) await this.#acknowledge(FINAL_EPOCH, signal)
     } finally {
-      client.connections.closeLane(this.#lane)
+      this.records.loseAll(new DisposedError('consumer'))
+      this.#options.client.connections.closeLane(this.#lane)
     }
   }
 
   /** False if there was nothing to do. */
   async #turn(signal: AbortSignal): Promise<boolean> {
-    const { partitions, isWanted } = this.#options
-    const wanted = isWanted() ? partitions() : []
-    const isSilent = this.#acknowledgements.isEmpty
-    if (isSilent && wanted.length === 0) {
-      this.#answer(this.#flushes.splice(0))
-      return false
-    }
+    const { acknowledgements } = this.records
+    const partitions = this.#options.partitions()
+    const recordsMax = partitions.length === 0 ? 0 : this.#options.wantedCount(this)
+    if (acknowledgements.isEmpty && recordsMax === 0) return false
     // A new session cannot begin with acknowledgements, and renewals come without a fetch.
-    const isFetch = this.#epoch === 0 || (wanted.length > 0 && !this.#acknowledgements.hasRenewals)
-    if (isFetch)
-      await this.#fetch(partitions(), { recordsMax: wanted.length > 0 ? this.#options.recordsMax : 0, signal })
+    if (this.#epoch === 0)
+      await this.#fetch(partitions, { recordsMax: acknowledgements.isEmpty ? recordsMax : 0, signal })
+    else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(partitions, { recordsMax, signal })
     else await this.#acknowledge(this.#epoch, signal)
     return true
   }
@@ -164,11 +143,11 @@ export class ShareSession {
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
-    const said = isNew ? null : this.#take()
+    const sent: Sent = isNew ? new Map() : this.records.acknowledgements.take()
     const added = partitions.filter((one) => !this.#known.has(keyOf(one)))
     // Acknowledgements add their partition to the session. Unless it is forgotten again, the broker locks records that no handler gets.
     const named = new Map(this.#known)
-    for (const { place } of said?.acknowledgements.batches() ?? []) named.set(keyOf(place), place)
+    for (const [key, [first]] of sent) named.set(key, first!.held.place)
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
@@ -177,39 +156,41 @@ export class ShareSession {
       maxBytes: BYTES_MAX,
       maxRecords: recordsMax,
       batchSize: Math.max(1, recordsMax),
-      topics: topicsOf(added, said),
+      shareAcquireMode: RECORD_LIMIT,
+      wantsDeliveryCountLimit: true,
+      topics: topicsOf(added, sent),
       forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
     }
-    const answer = await this.#send(said, signal, (connection) => connection.request(ShareFetch, request, { signal }))
+    const answer = await this.#send(sent, signal, (connection) => connection.request(ShareFetch, request, { signal }))
     if (answer === null) return
     this.#known = new Map(now)
-    this.#settle(said, answer.responses, ({ acknowledgeErrorCode }) => acknowledgeErrorCode)
-    this.#deliver(answer.responses, { lock: this.#lockOf(answer), partitions: now })
+    this.deliveriesMax = answer.deliveryCountLimit > 0 ? answer.deliveryCountLimit : null
+    this.#settle(sent, answer, ({ acknowledgeErrorCode }) => acknowledgeErrorCode)
+    this.#deliver(answer, now)
   }
 
   async #acknowledge(epoch: number, signal: AbortSignal): Promise<void> {
-    const isRenewAck = this.#acknowledgements.hasRenewals
-    const said = this.#take()
-    const request = { ...this.#identity(epoch), isRenewAck, topics: topicsOf([], said) }
+    const sent = this.records.acknowledgements.take()
+    const isRenewAck = sent.values().some((all) => all.some(({ type }) => type === 'renew'))
+    const request = { ...this.#identity(epoch), isRenewAck, topics: topicsOf([], sent) }
     const versions = isRenewAck ? { versionMin: 2 } : {}
-    const answer = await this.#send(said, signal, (connection) =>
+    const answer = await this.#send(sent, signal, (connection) =>
       connection.request(ShareAcknowledge, request, { ...versions, signal }),
     )
     if (answer === null) return
-    const refused = this.#settle(said, answer.responses, ({ errorCode }) => errorCode)
-    const renewed = said.renewals.filter(({ place }) => !refused.has(keyOf(place))).map(({ record }) => record)
-    if (renewed.length > 0) this.#options.onRenewed(new Set(renewed), this.#lockOf(answer))
+    this.#failures = 0
+    this.#settle(sent, answer, ({ errorCode }) => errorCode)
   }
 
-  #lockOf({ acquisitionLockTimeoutMs: lockMs }: { readonly acquisitionLockTimeoutMs: number }): Lock {
+  #lockOf({ acquisitionLockTimeoutMs: lockMs }: Response<unknown>): Lock {
     return { lockMs, endMs: this.#sentMs + lockMs }
   }
 
   /** Null if the request has failed as a whole. */
   async #send<Answer extends { readonly errorCode: number; readonly errorMessage: string | null }>(
-    said: Said | null,
+    sent: Sent,
     signal: AbortSignal,
-    send: (connection: Awaited<ReturnType<Client['connections']['to']>>) => Promise<Answer>,
+    send: (connection: Connection) => Promise<Answer>,
   ): Promise<Answer | null> {
     const { client, nodeId } = this.#options
     try {
@@ -219,18 +200,22 @@ export class ShareSession {
       const error = errorName(answer.errorCode)
       if (error !== 'NONE') throw new ProtocolError(error, answer.errorMessage ?? undefined)
       this.#epoch = this.#epoch === EPOCH_MAX ? 1 : this.#epoch + 1
-      this.#failures = 0
       return answer
     } catch (error) {
-      this.#epoch = 0
-      this.#failures++
-      this.#options.onMoved()
-      const isRepeated = error instanceof ProtocolError && SESSION_ERRORS.has(error.error)
-      if (!(error instanceof ProtocolError) || error.error === 'SHARE_SESSION_NOT_FOUND') this.#options.onLost(null)
-      if (!isRepeated) this.#refuse(said ?? this.#take(), error as Error)
-      else if (said !== null) this.#sayAgain(said)
+      this.#failed([...sent.values()].flat(), error as Error)
+      if (error instanceof DisposedError) throw error
       return null
     }
+  }
+
+  #failed(sent: readonly Acknowledgement[], error: Error): void {
+    const isRenewal = sent.some(({ type }) => type === 'renew')
+    if (error instanceof UnsupportedVersionError && isRenewal) return this.records.notRenewable(sent, error)
+    this.#epoch = 0
+    this.#failures++
+    this.#options.onMoved()
+    if (error instanceof ProtocolError && SESSION_ERRORS.has(error.error)) this.records.retry(sent)
+    else this.records.loseAll(error)
   }
 
   #identity(shareSessionEpoch: number) {
@@ -238,155 +223,57 @@ export class ShareSession {
     return { groupId, memberId, shareSessionEpoch }
   }
 
-  #take(): Said {
-    const [from, until] = [this.#sentCount, this.#saidCount]
-    const [acknowledgements, renewals, flushes] = [this.#acknowledgements, this.#renewals, this.#flushes]
-    this.#acknowledgements = new Acknowledgements()
-    this.#renewals = []
-    this.#sentCount = until
-    this.#flushes = []
-    return { from, until, acknowledgements, renewals, flushes }
-  }
-
-  /** What was said since then is newer. */
-  #sayAgain({ from, acknowledgements, renewals, flushes }: Said): void {
-    acknowledgements.addAll(this.#acknowledgements)
-    this.#acknowledgements = acknowledgements
-    this.#renewals.unshift(...renewals)
-    this.#sentCount = from
-    this.#flushes.unshift(...flushes)
-  }
-
-  #refuse({ from, until, acknowledgements, flushes }: Said, error: Error): void {
-    if (!acknowledgements.isEmpty) {
-      this.#options.onRefused(error)
-      this.#refused = { from: this.#refused?.from ?? from, until, error: this.#refused?.error ?? error }
-    }
-    this.#answer(flushes)
-  }
-
-  /** A refusal counts for each flush that came after a part of what was refused. */
-  #answer(flushes: readonly Flush[]): void {
-    for (const { from, until, flushed } of flushes) {
-      const refused = this.#refused
-      if (refused !== null && refused.from < until && refused.until > from) flushed.reject(refused.error)
-      else flushed.resolve()
-      if (refused !== null && refused.until <= until) this.#refused = null
-    }
-  }
-
-  /** Returns the partitions, by `keyOf`, whose leader has refused what was said. */
   #settle<Row extends { readonly partitionIndex: number; readonly errorCode: number }>(
-    said: Said | null,
-    topics: readonly { readonly topicId: string; readonly partitions: readonly Row[] }[],
+    sent: Sent,
+    answer: Response<Row>,
     codeOf: (row: Row) => number,
-  ): ReadonlySet<string> {
-    const refused = new Map<string, ErrorName>()
-    for (const { topicId, partitions } of topics) {
-      for (const row of partitions) {
-        const place = { topicId, partition: row.partitionIndex }
-        if (row.errorCode !== 0) this.#options.onMoved()
-        if (LEADER_ERRORS.has(errorName(row.errorCode))) this.#options.onLost(place)
-        if (codeOf(row) !== 0) refused.set(keyOf(place), errorName(codeOf(row)))
-      }
-    }
-    const [refusal] = refused.values()
-    if (said !== null && refusal !== undefined) this.#refuse(said, new ProtocolError(refusal))
-    else if (said !== null) this.#answer(said.flushes)
-    return new Set(refused.keys())
-  }
-
-  #deliver(
-    topics: FetchedTopics,
-    { lock, partitions }: { readonly lock: Lock; readonly partitions: ReadonlyMap<string, SharedPartition> },
   ): void {
-    const records: ShareRecord[] = []
-    for (const { topicId, partitions: rows } of topics) {
-      for (const { partitionIndex: partition, records: bytes, acquiredRecords } of rows) {
-        const place = partitions.get(keyOf({ topicId, partition }))
-        if (place !== undefined) records.push(...this.#acquired(place, bytes, acquiredRecords))
+    const rows = new Map(
+      answer.responses.flatMap(({ topicId, partitions }) =>
+        partitions.map((row) => [keyOf({ topicId, partition: row.partitionIndex }), row] as const),
+      ),
+    )
+    for (const [key, acknowledgements] of sent) {
+      const error = errorName(rows.has(key) ? codeOf(rows.get(key)!) : 0)
+      if (error === 'NONE') this.records.stored(acknowledgements, this.#lockOf(answer))
+      else this.records.rejected(acknowledgements, new ProtocolError(error))
+    }
+    for (const [key, { errorCode }] of rows) {
+      if (errorCode !== 0) this.#options.onMoved()
+      const error = errorName(errorCode)
+      if (PARTITION_LOST.has(error)) this.records.loseAll(new ProtocolError(error), key)
+    }
+  }
+
+  #deliver(answer: ResponseOf<typeof ShareFetch>, partitions: ReadonlyMap<string, SharedPartition>): void {
+    const [deliveries, lock]: [Delivery[], Lock] = [[], this.#lockOf(answer)]
+    let errors = 0
+    for (const { topicId, partitions: rows } of answer.responses) {
+      for (const row of rows) {
+        const key = keyOf({ topicId, partition: row.partitionIndex })
+        const place = partitions.get(key)
+        if (place === undefined) continue
+        if (row.errorCode !== 0) errors++
+        for (const { offset, deliveryCount, record } of acquiredOffsets(place, row)) {
+          const held = new HeldRecord({ place, key, offset, lock })
+          const { records } = this
+          records.add(held)
+          if (typeof record === 'string') records.acknowledge(held, record)
+          else
+            deliveries.push({ record: new ShareRecord({ record, deliveryCount, held, records }), held, session: this })
+        }
       }
     }
-    if (records.length > 0) this.#options.onRecords(records, lock)
-  }
-
-  /**
-   * Offsets without a record, as compaction and transactions leave them, are told to the broker at once. Records that have come damaged are
-   * released.
-   */
-  *#acquired(
-    place: SharedPartition,
-    bytes: Buffer | null,
-    ranges: FetchedTopics[number]['partitions'][number]['acquiredRecords'],
-  ): Generator<ShareRecord> {
-    const { batches, endOffset } = dataBatches(bytes ?? Buffer.alloc(0))
-    const found = new SingleRecords({ ...place, fromOffset: 0, untilOffset: Number.POSITIVE_INFINITY }, batches)
-    let record = found.next()
-    for (const { firstOffset, lastOffset, deliveryCount } of ranges) {
-      for (let offset = firstOffset; offset <= lastOffset; offset++) {
-        while (record !== null && record.offset < offset) record = found.next()
-        if (record?.offset === offset) yield new ShareRecord({ record, deliveryCount, tell: this.#tell(place) })
-        else this.#acknowledgements.add(place, offset, ACKNOWLEDGE_TYPES[offset < endOffset ? 'gap' : 'release'])
-      }
-    }
-  }
-
-  #tell(place: SharedPartition) {
-    return (record: ShareRecord, said: keyof typeof ACKNOWLEDGE_TYPES): void => {
-      this.#acknowledgements.add(place, record.offset, ACKNOWLEDGE_TYPES[said])
-      if (said === 'renew') this.#renewals.push({ place, record })
-      this.#saidCount++
-      this.wake()
-    }
+    // The broker does not wait if all partitions have an error.
+    this.#failures = errors > 0 && errors === partitions.size ? this.#failures + 1 : 0
+    if (deliveries.length > 0) this.#options.onRecords(deliveries)
   }
 }
 
-/** `from` and `until` count what the program has said. */
-interface SaidRange {
-  readonly from: number
-  readonly until: number
-}
-
-interface Said extends SaidRange {
-  readonly acknowledgements: Acknowledgements
-  readonly renewals: readonly Renewal[]
-  readonly flushes: readonly Flush[]
-}
-
-interface Renewal {
-  readonly place: AcknowledgedPlace
-  readonly record: ShareRecord
-}
-
-interface Flush extends SaidRange {
-  readonly flushed: Deferred<void>
-}
-
-interface Refused extends SaidRange {
-  readonly error: Error
-}
-
-/** The batches with records of producers, up to the first damaged one. `endOffset`: Infinity if none is damaged. */
-function dataBatches(bytes: Buffer): { readonly batches: Buffer[]; readonly endOffset: number } {
-  const batches: Buffer[] = []
-  let endOffset = 0
-  let [at, next] = [0, nextBatchAt(bytes, 0)]
-  while (next > 0) {
-    const batch = bytes.subarray(at, next)
-    if (!checkCrc(batch, 0)) return { batches, endOffset }
-    if (!isControl(batchAttributes(batch, 0))) batches.push(batch)
-    endOffset = batchLastOffset(batch, 0) + 1
-    ;[at, next] = [next, nextBatchAt(bytes, next)]
-  }
-  return { batches, endOffset: next === BATCH_MALFORMED ? endOffset : Infinity }
-}
-
-function topicsOf(added: readonly AcknowledgedPlace[], said: Said | null) {
-  const told = said?.acknowledgements.batches() ?? []
-  const rows = new Map(told.map(({ place, batches }) => [keyOf(place), { place, batches }]))
-  for (const place of added) if (!rows.has(keyOf(place))) rows.set(keyOf(place), { place, batches: [] })
-  const partitions = Array.from(rows.values(), ({ place, batches }) => ({ ...place, batches }))
-  return byTopic(partitions, ({ partition: partitionIndex, batches: acknowledgementBatches }) => {
+function topicsOf(added: readonly AcknowledgedPlace[], sent: Sent) {
+  const acknowledged = Array.from(sent.values(), (all) => ({ ...all[0]!.held.place, batches: batchesOf(all) }))
+  const others = added.filter((place) => !sent.has(keyOf(place))).map((place) => ({ ...place, batches: [] }))
+  return byTopic([...acknowledged, ...others], ({ partition: partitionIndex, batches: acknowledgementBatches }) => {
     return { partitionIndex, acknowledgementBatches }
   })
 }
@@ -394,8 +281,4 @@ function topicsOf(added: readonly AcknowledgedPlace[], said: Said | null) {
 function byTopic<Place extends AcknowledgedPlace, Row>(places: readonly Place[], rowOf: (place: Place) => Row) {
   const topics = Map.groupBy(places, ({ topicId }) => topicId)
   return Array.from(topics, ([topicId, all]) => ({ topicId, partitions: all.map(rowOf) }))
-}
-
-function keyOf({ topicId, partition }: AcknowledgedPlace): string {
-  return `${partition} ${topicId}`
 }

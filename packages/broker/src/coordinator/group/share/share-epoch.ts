@@ -2,7 +2,7 @@
  * The next epoch of a share group: decides whether it begins, computes its target assignment, and finds the partitions for which the share
  * coordinator has to make a state first.
  */
-import type { MetadataImage, Uuid } from '../../../metadata/image/metadata-image.ts'
+import { createdRevisionOf, type MetadataImage, type Uuid } from '../../../metadata/image/metadata-image.ts'
 import { type Answer, answer, type CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { assignShares } from '../assignors/simple.ts'
 import { addTo, areSame, type TopicPartitions, toList, union, without } from '../assignors/topic-partitions.ts'
@@ -13,8 +13,14 @@ import type { ShareGroupState } from './share-group-state.ts'
 import type { ShareMember } from './share-member.ts'
 import { storedPartitionsRecord } from './stored-partitions.ts'
 
-export function epochRecord(groupId: string, epoch: number, metadataHash: bigint): CoordinatorRecord {
-  return groupRecord('shareGroupMetadata', { groupId }, { epoch, metadataHash })
+export function epochRecord(context: ShareContext, epoch: number, metadataHash: bigint): CoordinatorRecord {
+  const value = { epoch, metadataHash, createdRevision: groupRevision(context) }
+  return groupRecord('shareGroupMetadata', { groupId: context.groupId }, value)
+}
+
+/** A group of an earlier release counts as created with its next epoch. */
+function groupRevision({ state, environment }: ShareContext): number {
+  return state.createdRevision < 0 ? environment.image().revision : state.createdRevision
 }
 
 export function targetEpochRecord(groupId: string, assignmentEpoch: number): CoordinatorRecord {
@@ -33,7 +39,7 @@ export class NextEpoch {
   #assignmentEpoch: number
 
   constructor(context: ShareContext, member: ShareMember, haveTopicsChanged: boolean) {
-    const { state, soft, groupId, environment } = context
+    const { state, soft, environment } = context
     this.#context = context
     this.#assignmentEpoch = state.assignmentEpoch
     const needsTarget = state.groupEpoch > state.assignmentEpoch
@@ -49,7 +55,7 @@ export class NextEpoch {
     const hasChanged = haveTopicsChanged || missing.size > 0 || hash !== state.metadataHash
     const isRaised = hasChanged || (!needsTarget && !coversStates(state, names, image))
     const epoch = state.groupEpoch + (isRaised ? 1 : 0)
-    if (isRaised) this.records.push(epochRecord(groupId, epoch, hash))
+    if (isRaised) this.records.push(epochRecord(context, epoch, hash))
     if (missing.size > 0) this.#initialize(missing, epoch)
     if (epoch > state.assignmentEpoch) this.#assign(members, epoch)
     // If the epoch rises, the flag is reset when the epoch's record is applied.
@@ -68,15 +74,16 @@ export class NextEpoch {
   #initialize(partitions: TopicPartitions, stateEpoch: number): void {
     const { state, soft, groupId, environment, initialize } = this.#context
     const { initializing, initialized, deleting } = state.stored
+    const younger = youngerThanGroup(this.#context, partitions)
     const stored = {
       initializing: union(initializing, partitions),
+      younger: union(state.stored.younger, younger),
       initialized,
       deleting: deleting.difference(new Set(partitions.keys())),
     }
     this.records.push(storedPartitionsRecord(groupId, stored, environment.image()))
     const change = {}
     soft.change = change
-    const younger = youngerThanGroup(this.#context, partitions)
     const resolve = (): void => initialize({ groupId, change, stateEpoch, partitions, younger })
     const reject = (): void => {
       if (soft.change === change) soft.change = null
@@ -120,17 +127,18 @@ function missingStates(state: ShareGroupState, names: Iterable<string>, image: M
 }
 
 /**
- * Partitions of topics that the group has read without them. Records that were produced before their leader knows of the group would
- * otherwise be lost, with the default `share.auto.offset.reset=latest`.
+ * Partitions that were created after the group: those of younger topics, and those that were added to a topic that it reads. With the
+ * default `share.auto.offset.reset=latest`, it would miss the records that are produced before their leader knows of the group.
  */
-function youngerThanGroup({ state, soft }: ShareContext, partitions: TopicPartitions): TopicPartitions {
-  const known = union(state.stored.initializing, state.stored.initialized)
+function youngerThanGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
+  const { stored } = context.state
+  const known = union(stored.initializing, stored.initialized)
   const younger = new Map<Uuid, Set<number>>()
   for (const [topicId, indexes] of partitions) {
-    const read = known.get(topicId)
-    const isNewTopic = soft.newTopics.has(topicId)
+    const isNewTopic = createdRevisionOf(context.environment.image().topicsById.get(topicId)!) > groupRevision(context)
     for (const index of indexes) {
-      if (isNewTopic || read?.has(index) === false) addTo(younger, topicId, index)
+      const isAdded = known.get(topicId)?.has(index) === false || stored.younger.get(topicId)?.has(index) === true
+      if (isNewTopic || isAdded) addTo(younger, topicId, index)
     }
   }
   return younger

@@ -1,5 +1,4 @@
 /** What the files of this folder need to handle an event, and the little state that is not in the log. Owns types only. */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
 import type { Step } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { GroupEnvironment } from '../group.ts'
@@ -30,8 +29,6 @@ export interface ShareContext {
     isStale: boolean
     /** The change that is under way. */
     change: StateChange | null
-    /** Topics without a state that were created while members were subscribed to their names. */
-    readonly newTopics: Set<Uuid>
   }
   /** Asks the share coordinator to initialize states. The end is another event. */
   readonly initialize: (initialization: Initialization) => void

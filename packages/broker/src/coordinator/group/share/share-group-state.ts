@@ -24,6 +24,8 @@ export class ShareGroupState {
   groupEpoch = FIRST_EPOCH
   /** The hash of the subscribed topics' metadata at the group's epoch. */
   metadataHash = 0n
+  /** The revision of the cluster's metadata when the group was created. -1: not known. */
+  createdRevision = -1
   assignmentEpoch = FIRST_EPOCH
   readonly #topicsChanged: TopicsListener
 
@@ -37,6 +39,7 @@ export class ShareGroupState {
       case 'shareGroupMetadata':
         this.groupEpoch = record.value?.epoch ?? FIRST_EPOCH
         this.metadataHash = record.value?.metadataHash ?? 0n
+        this.createdRevision = record.value?.createdRevision ?? -1
         return
       case 'shareGroupMemberMetadata':
         return this.#put(record.key.memberId, record.value === null ? null : metadataOf(record.value))

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName, type ProtocolError } from '@ottla/protocol/errors.ts'
+import { createdRevisionOf } from '../../../metadata/image/metadata-image.ts'
 import { imageChange } from '../../../metadata/image/topic-changes.ts'
 import type { Step, Ticket } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
@@ -66,9 +67,7 @@ class Scene {
   /** The share coordinator has answered the oldest question. */
   end(done?: TopicPartitions): void {
     const { partitions, ...asked } = this.asked.shift()!
-    this.act<null>((group, ticket) =>
-      group.endInitialization({ ...asked, asked: partitions, done: done ?? partitions }, ticket),
-    )
+    this.act<null>((group, ticket) => group.endInitialization({ ...asked, done: done ?? partitions }, ticket))
   }
 
   act<Reply>(act: (group: Parameters<Parameters<GroupMachine['ofShareGroup']>[2]>[0], ticket: Ticket<Reply>) => Step) {
@@ -91,7 +90,11 @@ class Scene {
 
   setTopics(topics: Readonly<Record<string, number>>): void {
     const before = this.environment.currentImage
-    this.environment.currentImage = imageWith(topics, before.revision + 1)
+    const image = imageWith(topics, before.revision + 1)
+    const all = Array.from(image.topicsById.values(), (topic) => {
+      return { ...topic, createdRevision: createdRevisionOf(before.topicsById.get(topic.id) ?? topic) }
+    })
+    this.environment.currentImage = { ...image, topicsById: new Map(all.map((topic) => [topic.id, topic])) }
     this.transcript.run(this.transcript.subject.imageChanged(imageChange(before, this.environment.currentImage)))
   }
 
@@ -203,7 +206,10 @@ test('partitions and topics that are younger than the group are read from the be
   scene.setTopics({ t: 4, u: 1, v: 1 })
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.equal(younger(), 't3', 'No member was subscribed when the last topic was created')
+  assert.equal(younger(), 't3 v0', 'Also if no member was subscribed when the topic was created')
+  scene.failOver()
+  scene.say('A', 0, ['t', 'u', 'v'])
+  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'Also after a failover during the initialization')
 })
 
 test('where an operator has set the offset of one partition, the settings still count for its neighbours', () => {
@@ -296,10 +302,7 @@ test('the offsets that an operator has set are noted in the end, also if the log
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
     machine.alterShares(GROUP, partitions, ticket),
   )
-  const end = () =>
-    scene.act<null>((group, ticket) =>
-      group.endInitialization({ ...reply, asked: partitions, done: partitions }, ticket),
-    )
+  const end = () => scene.act<null>((group, ticket) => group.endInitialization({ ...reply, done: partitions }, ticket))
   scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(end(), 'COORDINATOR_NOT_AVAILABLE')
   assert.equal(end(), null)

@@ -4,7 +4,6 @@
  * `group-machine.ts` calls this class.
  */
 import type { Uuid } from '../../../metadata/image/metadata-image.ts'
-import type { TopicChange } from '../../../metadata/image/topic-changes.ts'
 import { type CoordinatorRecord, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { TopicWatch, TopicWatcher } from '../consumer/topic-watch.ts'
@@ -50,7 +49,7 @@ export class ShareGroup implements Group, TopicWatcher {
       const member = this.#state.members.get(memberId)
       return member === undefined ? step() : removeMember(this.#context, member)
     }
-    const soft = { isStale: false, change: null, newTopics: new Set<Uuid>() }
+    const soft = { isStale: false, change: null }
     this.#context = { groupId, state: this.#state, environment, soft, initialize, sessionExpired }
   }
 
@@ -140,11 +139,7 @@ export class ShareGroup implements Group, TopicWatcher {
     this.#state.verify()
   }
 
-  topicsChanged({ before, after }: TopicChange): void {
-    const { soft } = this.#context
-    soft.isStale = true
-    if (before?.id === after?.id) return
-    if (before !== undefined) soft.newTopics.delete(before.id)
-    if (after !== undefined) soft.newTopics.add(after.id)
+  topicsChanged(): void {
+    this.#context.soft.isStale = true
   }
 }

@@ -86,14 +86,12 @@ export function leave(context: ShareContext, { request, ticket }: ShareHeartbeat
   return { ...removeMember(context, member), answers: [answer(ticket, reply)] }
 }
 
-export function removeMember(
-  { groupId, state, environment }: ShareContext,
-  { memberId, topicNames }: ShareMember,
-): Step {
+export function removeMember(context: ShareContext, { memberId, topicNames }: ShareMember): Step {
+  const { groupId, state, environment } = context
   const isLeft = (name: string) => state.topics.count(name) > (topicNames.includes(name) ? 1 : 0)
   const hash = metadataHashOf([...state.topics.keys()].filter(isLeft), environment.image())
   const epoch = state.groupEpoch + 1
-  const records = [...memberTombstones({ groupId, memberId }), epochRecord(groupId, epoch, hash)]
+  const records = [...memberTombstones({ groupId, memberId }), epochRecord(context, epoch, hash)]
   // Nothing is left to assign.
   if (state.members.size === 1) records.push(targetEpochRecord(groupId, epoch))
   return step({ records, cancelled: [timerKey(groupId, memberId)] })

@@ -129,7 +129,7 @@ export class ShareOffsets implements Disposable {
   }
 
   async #initialize(
-    { groupId, change, stateEpoch, partitions, younger }: Initialization,
+    { groupId, change, stateEpoch, partitions }: Initialization,
     startOf: (topicId: Uuid, index: number) => number,
   ): Promise<{ readonly outcomeOf: ShareOutcomes; readonly notNoted: ProtocolError | null }> {
     const done = new Map<Uuid, Set<number>>()
@@ -141,9 +141,7 @@ export class ShareOffsets implements Disposable {
     })
     this.#options.probes?.reach('share.init-stored')
     const notNoted = await this.#end(groupId, (machine, ticket) =>
-      machine.ofShareGroup(groupId, ticket, (group) =>
-        group.endInitialization({ change, asked: partitions, done, younger }, ticket),
-      ),
+      machine.ofShareGroup(groupId, ticket, (group) => group.endInitialization({ change, done }, ticket)),
     )
     return { outcomeOf, notNoted }
   }

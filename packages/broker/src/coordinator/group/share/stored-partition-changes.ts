@@ -15,8 +15,7 @@ export interface StateDeletion {
   readonly partitions: TopicPartitions
 }
 
-export interface EndedInitialization extends Pick<Initialization, 'change' | 'younger'> {
-  readonly asked: TopicPartitions
+export interface EndedInitialization extends Pick<Initialization, 'change'> {
   readonly done: TopicPartitions
 }
 
@@ -26,23 +25,24 @@ export function beginAlteration(
   partitions: TopicPartitions,
   ticket: Ticket<Omit<Initialization, 'groupId'>>,
 ): Step {
-  const { state, groupId } = context
+  const { state } = context
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
-  const { initializing, deleting, initialized } = state.stored
+  const { initializing, younger, deleting, initialized } = state.stored
   // Other partitions of a topic that the group has not read yet are no younger than the group.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))
   const stored = {
     initializing: union(union(initializing, others), partitions),
+    younger: without(younger, partitions),
     initialized,
     deleting: deleting.difference(new Set(partitions.keys())),
   }
   const change = begin(context)
   // A request that names no partition that exists does not create the group.
   const hasRecords = partitions.size > 0
-  const records = hasRecords ? [epochRecord(groupId, stateEpoch, state.metadataHash), recordOf(context, stored)] : []
+  const records = hasRecords ? [epochRecord(context, stateEpoch, state.metadataHash), recordOf(context, stored)] : []
   return step({
     records,
     answers: [answer(begun(context, change, ticket), { change, stateEpoch, partitions, younger: NO_PARTITIONS })],
@@ -55,19 +55,18 @@ export function beginAlteration(
  */
 export function endInitialization(
   context: ShareContext,
-  { change, asked, done, younger }: EndedInitialization,
+  { change, done }: EndedInitialization,
   ticket: Ticket<null>,
 ): Step {
   if (context.soft.change !== change)
     return step({ answers: [answerError(ticket, new ProtocolError('FENCED_STATE_EPOCH'))] })
-  const { initializing, initialized, deleting } = context.state.stored
-  const failed = without(without(asked, done), younger)
+  const { initializing, younger, initialized, deleting } = context.state.stored
   const stored = {
-    initializing: union(without(initializing, asked), failed),
+    initializing: without(initializing, done),
+    younger: without(younger, done),
     initialized: union(initialized, done),
     deleting,
   }
-  for (const topicId of done.keys()) context.soft.newTopics.delete(topicId)
   return step({ records: [recordOf(context, stored)], answers: [answer(ended(context, change, ticket), null)] })
 }
 
@@ -82,7 +81,7 @@ export function beginDeletion(
 ): Step {
   checkEmpty(context)
   const { topicsById } = context.environment.image()
-  const { initializing, initialized, deleting } = context.state.stored
+  const { initializing, younger, initialized, deleting } = context.state.stored
   const again = [...deleting].map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())] as const)
   const known = union(union(initializing, initialized), new Map(again))
   const partitions = new Map(
@@ -91,6 +90,7 @@ export function beginDeletion(
   const change = begin(context)
   const stored = {
     initializing: without(initializing, partitions),
+    younger: without(younger, partitions),
     initialized: without(initialized, partitions),
     deleting: deleting.union(partitions),
   }

@@ -10,6 +10,8 @@ import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 export interface StoredPartitions {
   /** Partitions of the group's topics that may have no state yet. Those that are missing here, too, are younger than the group. */
   readonly initializing: TopicPartitions
+  /** Those of `initializing` that are younger than the group. */
+  readonly younger: TopicPartitions
   readonly initialized: TopicPartitions
   /** Topics whose states are being deleted. */
   readonly deleting: ReadonlySet<Uuid>
@@ -17,6 +19,7 @@ export interface StoredPartitions {
 
 export const NOTHING_STORED: StoredPartitions = {
   initializing: NO_PARTITIONS,
+  younger: NO_PARTITIONS,
   initialized: NO_PARTITIONS,
   deleting: new Set(),
 }
@@ -25,6 +28,7 @@ export function storedPartitions(value: GroupRecordValue<'shareGroupStatePartiti
   const { initializingTopics, initializedTopics, deletingTopics } = value
   return {
     initializing: fromList(initializingTopics),
+    younger: fromList(value.youngerTopics ?? []),
     initialized: fromList(initializedTopics),
     deleting: new Set(deletingTopics.map(({ topicId }) => topicId)),
   }
@@ -33,7 +37,7 @@ export function storedPartitions(value: GroupRecordValue<'shareGroupStatePartiti
 /** Leaves out topics that do not exist any more: the share coordinator deletes their states by itself. */
 export function storedPartitionsRecord(
   groupId: string,
-  { initializing, initialized, deleting }: StoredPartitions,
+  { initializing, younger, initialized, deleting }: StoredPartitions,
   { topicsById }: MetadataImage,
 ): CoordinatorRecord {
   const named = (all: TopicPartitions) =>
@@ -45,6 +49,11 @@ export function storedPartitionsRecord(
     const topicName = topicsById.get(topicId)?.name
     return topicName === undefined ? [] : [{ topicId, topicName }]
   })
-  const value = { initializingTopics: named(initializing), initializedTopics: named(initialized), deletingTopics }
+  const value = {
+    initializingTopics: named(initializing),
+    initializedTopics: named(initialized),
+    deletingTopics,
+    youngerTopics: younger.size === 0 ? null : named(younger),
+  }
   return groupRecord('shareGroupStatePartitionMetadata', { groupId }, value)
 }

@@ -1,0 +1,111 @@
+/**
+ * Owns the hand-over of delivered records to free handlers. A record that finds none waits for a moment: it was prefetched, or several
+ * brokers have responded at once. Then it goes back to its broker for other members, without counting as a delivery. Kafka's brokers cannot
+ * take it back like that, so their records wait for a handler of this member.
+ */
+import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { Prefetch } from './prefetch.ts'
+import type { Delivery, ShareSession } from './share-session.ts'
+
+export interface ReadyRecordsOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly recordsMax: number
+  /** A handler is free, and there is no record for it. */
+  readonly onWanted: () => void
+}
+
+/** How long a record waits for a handler. */
+const READY_MS_MAX = 100
+
+export class ReadyRecords {
+  readonly prefetch = new Prefetch()
+  readonly #options: ReadyRecordsOptions
+  /** Oldest first. */
+  #ready: { readonly delivery: Delivery; readonly sinceMs: number }[] = []
+  /** The free handlers. */
+  readonly #waiting = new Set<Deferred<Delivery>>()
+  #timer: Timer | null = null
+  #failure: Error | null = null
+
+  constructor(options: ReadyRecordsOptions) {
+    this.#options = options
+  }
+
+  wantedCount({ deliveriesMax }: ShareSession): number {
+    const free = this.#waiting.size
+    if (free === 0) return 0
+    return Math.min(this.#options.recordsMax, free + (deliveriesMax === null ? 0 : this.prefetch.count(free)))
+  }
+
+  add(deliveries: readonly Delivery[]): void {
+    const sinceMs = this.#options.clock.monotonicMs()
+    for (const delivery of deliveries) {
+      const [waiting] = this.#waiting
+      if (waiting === undefined) this.#ready.push({ delivery, sinceMs })
+      else {
+        this.#waiting.delete(waiting)
+        waiting.resolve(delivery)
+      }
+    }
+    this.#returnLater()
+  }
+
+  /** Rejects with the signal's reason, or with the error of `fail`. */
+  async next(signal: AbortSignal): Promise<Delivery> {
+    signal.throwIfAborted()
+    if (this.#failure !== null) throw this.#failure
+    const nowMs = this.#options.clock.monotonicMs()
+    for (let one = this.#ready.shift(); one !== undefined; one = this.#ready.shift()) {
+      const { held } = one.delivery
+      if (!held.isLost && held.lock.endMs > nowMs) return one.delivery
+    }
+    const waiting = deferred<Delivery>()
+    this.#waiting.add(waiting)
+    this.#options.onWanted()
+    const abort = (): void => {
+      this.#waiting.delete(waiting)
+      waiting.reject(signal.reason as Error)
+    }
+    signal.addEventListener('abort', abort)
+    try {
+      return await waiting.promise
+    } finally {
+      signal.removeEventListener('abort', abort)
+    }
+  }
+
+  /** Ends the calls of `next`. Returns false if that has happened before. */
+  fail(error: Error): boolean {
+    if (this.#failure !== null) return false
+    this.#failure = error
+    for (const waiting of this.#waiting) waiting.reject(error)
+    this.#waiting.clear()
+    return true
+  }
+
+  /** Returns the records that have waited since this monotonic time to their brokers. */
+  returnOlder(untilMs: number): void {
+    this.#timer?.cancel()
+    this.#timer = null
+    this.#ready = this.#ready.filter(({ delivery: { held, session }, sinceMs }) => {
+      if (held.isLost) return false
+      if (sinceMs > untilMs || session.deliveriesMax === null) return true
+      session.records.acknowledge(held, 'unprocessed')
+      this.prefetch.reset()
+      return false
+    })
+    this.#returnLater()
+  }
+
+  #returnLater(): void {
+    const first = this.#ready.find(({ delivery }) => delivery.session.deliveriesMax !== null)
+    if (first === undefined || this.#timer !== null) return
+    const { clock, timers } = this.#options
+    this.#timer = timers.after(first.sinceMs + READY_MS_MAX - clock.monotonicMs(), () =>
+      this.returnOlder(first.sinceMs),
+    )
+  }
+}

@@ -1,0 +1,172 @@
+/** Planted bugs of share groups as job queues. See bugs.ts. */
+import type { PlantedBug } from './bugs.ts'
+
+export const QUEUE_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'superseded-change-retried',
+    focus: 'share-groups',
+    what: 'A reloaded group coordinator retries the end of an earlier initialization forever, so members never get a partition',
+    edits: [
+      {
+        file: 'broker/src/coordinator/group/share/stored-partition-changes.ts',
+        from: "new ProtocolError('FENCED_STATE_EPOCH')",
+        to: "new ProtocolError('NOT_COORDINATOR')",
+      },
+    ],
+  },
+  {
+    name: 'unprocessed-record-counts',
+    focus: 'queues',
+    what: 'A record that no handler has seen uses up a delivery when it goes back',
+    edits: [
+      {
+        file: 'client/src/consumer/share/ready-records.ts',
+        from: "acknowledge(held, 'unprocessed')",
+        to: "acknowledge(held, 'release')",
+      },
+    ],
+  },
+  {
+    name: 'finished-records-fill-the-window',
+    focus: 'queues',
+    what: 'Finished records after a delayed one count as in flight, so the partition stalls',
+    edits: [
+      {
+        file: 'broker/src/share/in-flight-records.ts',
+        from: 'return this.#totals.inFlight < recordsInFlightMax',
+        to: 'return this.#totals.inFlight + this.#finished.count < recordsInFlightMax',
+      },
+    ],
+  },
+  {
+    name: 'merged-delays-take-later-time',
+    focus: 'queues',
+    what: 'Delayed records that share a range of the index wait for the latest of them',
+    edits: [
+      {
+        file: 'broker/src/share/due-index.ts',
+        from: 'dueMs: Math.min(before.dueMs, after.dueMs)',
+        to: 'dueMs: Math.max(before.dueMs, after.dueMs)',
+      },
+    ],
+  },
+  {
+    name: 'snapshot-slice-replaces-state',
+    focus: 'queues',
+    what: 'A snapshot with a slice of the finished records drops those of the other slices',
+    edits: [
+      {
+        file: 'broker/src/coordinator/share/stored-records.ts',
+        from: 'packedWith(before.finished, before.batches)',
+        to: 'new OffsetSet()',
+      },
+    ],
+  },
+  {
+    name: 'busy-worker-keeps-records',
+    focus: 'queues',
+    what: 'A worker keeps records that no free handler can start, while other workers are idle',
+    edits: [
+      {
+        file: 'client/src/consumer/share/ready-records.ts',
+        from: 'const READY_MS_MAX = 100',
+        to: 'const READY_MS_MAX = 100_000',
+      },
+    ],
+  },
+  {
+    name: 'worker-reads-only-its-assignment',
+    focus: 'queues',
+    what: 'Jobs wait for the busy worker that has their partition, while other workers are idle',
+    edits: [
+      {
+        file: 'client/src/consumer/share-consumer.ts',
+        from: 'Map.groupBy(places, leaderOf)',
+        to: 'Map.groupBy(this.#assigned, leaderOf)',
+      },
+    ],
+  },
+  {
+    name: 'lost-lock-still-renewed',
+    focus: 'queues',
+    what: 'A worker keeps renewing a lost lock, which fails the renewals of its other jobs',
+    edits: [
+      {
+        file: 'client/src/consumer/share/held-records.ts',
+        from: '    for (const held of records) held.loss = error\n',
+        to: '    records = records.filter(({ isSettled }) => isSettled)\n    for (const held of records) held.loss = error\n',
+      },
+      {
+        file: 'client/src/consumer/share/held-records.ts',
+        from: '    if (NOT_HELD.has(error.error)) {',
+        to: '    if (false) {',
+      },
+    ],
+  },
+  {
+    name: 'new-topic-read-from-end',
+    focus: 'queues',
+    what: 'A topic that is younger than the group is read from its end',
+    edits: [
+      {
+        file: 'broker/src/coordinator/group/share/share-epoch.ts',
+        from: 'if (isNewTopic || isAdded)',
+        to: 'if (isAdded)',
+      },
+    ],
+  },
+  {
+    name: 'added-partition-read-from-end',
+    focus: 'queues',
+    what: 'A partition that was added to a topic of the group is read from its end',
+    edits: [
+      {
+        file: 'broker/src/coordinator/group/share/share-epoch.ts',
+        from: 'if (isNewTopic || isAdded)',
+        to: 'if (isNewTopic)',
+      },
+    ],
+  },
+  {
+    name: 'archived-without-dead-letter',
+    focus: 'queues',
+    what: 'A record is finished although the write of its dead letter has failed',
+    edits: [
+      {
+        file: 'broker/src/share/dead-letter-writes.ts',
+        from: 'onEnded(error === null ? ranges : [])',
+        to: 'onEnded(ranges)',
+      },
+    ],
+  },
+  {
+    name: 'deleted-without-dead-letter',
+    focus: 'queues',
+    what: 'Retention deletes unfinished records without a dead letter',
+    edits: [
+      {
+        file: 'broker/src/share/in-flight-records.ts',
+        from: 'if (hasDeadLetters !== true) this.#finished.add(',
+        to: 'this.#finished.add(',
+      },
+    ],
+  },
+  {
+    name: 'lag-misses-unconfirmed-write',
+    focus: 'queues',
+    what: 'Records that a write without a response has finished stay in the lag',
+    edits: [
+      {
+        file: 'broker/src/share/in-flight-records.ts',
+        from: 'isStored && this.#finished.count === 0',
+        to: 'isStored',
+      },
+    ],
+  },
+  {
+    name: 'library-lag-counts-finished',
+    focus: 'queues',
+    what: 'listGroupOffsets counts the finished records after an unfinished one as lag',
+    edits: [{ file: 'client/src/admin/group-offsets.ts', from: 'Math.min(row.lag, inLog)', to: 'inLog' }],
+  },
+]
