@@ -125,6 +125,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['packages/simulator/src/main'] },
     { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
     { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
+    { files: ['packages/cli/src/link-promotion'] },
     { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },
   ],
   // Needs other programs (interop/debian.ts), or the npm registry.

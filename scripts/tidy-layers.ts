@@ -31,6 +31,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
         'server/records/newest-records.ts',
       ],
     },
+    inTests: { broker: ['testing/linked-clusters.ts', 'testing/still-world.ts'], protocol: ['records/batch.ts'] },
   },
   // The console is a client of the cluster, as every other program.
   console: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts', 'local-cluster.ts'] } },

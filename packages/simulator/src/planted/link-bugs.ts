@@ -1,7 +1,7 @@
 /** Planted bugs of links to other clusters. See bugs.ts. */
 import type { PlantedBug } from './bugs.ts'
 
-const PROMOTION = 'packages/simulator/src/link-promotion.test.ts'
+const PROMOTION = 'packages/cli/src/link-promotion.test.ts'
 
 export const LINK_BUGS: readonly PlantedBug[] = [
   {

@@ -9,12 +9,12 @@ import { type Random, seededRandom } from '@ottla/base/random.ts'
 import { eachSeed } from '@ottla/base/seeds.ts'
 import { LinkedClusters, SECURED_LOGIN } from '@ottla/broker/testing/linked-clusters.ts'
 import type { StillWorld } from '@ottla/broker/testing/still-world.ts'
-import { runCommand } from '@ottla/cli/run.ts'
-import { fakeStreams } from '@ottla/cli/testing.ts'
 import * as admin from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
+import { runCommand } from './run.ts'
+import { fakeStreams } from './testing.ts'
 
 const TOPICS = ['t-a', 't-b', 't-c']
 const GROUPS = ['g-a', 'g-b']
