@@ -12,9 +12,11 @@ const LOG_PATH = '/data/t-0/00000000000000000000.log'
 const IDS = [1, 2, 3]
 /** With a journal a log syncs its own files later. */
 const OWN_SYNCS = { 'log.journal': 'false' }
+const RECOVERY_TIMEOUT_MS = 20_000
 
 async function world(seed: string, configs: { [name: string]: string } = {}) {
-  const cluster = await SimulatedCluster.start({ seed, settings: OWN_SYNCS })
+  const settings = { ...OWN_SYNCS, 'unclean.recovery.timeout.ms': `${RECOVERY_TIMEOUT_MS}` }
+  const cluster = await SimulatedCluster.start({ seed, settings })
   const client = await cluster.client()
   const topic = { name: TOPIC, assignments: [IDS], configs: { 'min.insync.replicas': '2', ...configs } }
   await cluster.time.until(createTopics(client, [topic]))
@@ -112,3 +114,27 @@ test('a disk that stays broken costs its broker its leaderships, and nothing els
   assert.notEqual(leader, 1)
   assert.deepEqual([isr.toSorted(), leaderEpoch], [[2, 3], 1])
 })
+
+for (const [name, damage] of Object.entries({
+  'stays unreadable': (cluster: SimulatedCluster): void => void cluster.failReads(1, /t-0/),
+  'has lost records': (cluster: SimulatedCluster) => {
+    const file = cluster.disk(1).open(LOG_PATH)
+    file.write(Buffer.from('?'), file.size() - 2)
+    file.close()
+  },
+})) {
+  test(`followers that return from a crash replace a leader whose log ${name}`, async () => {
+    await using w = await world('late followers')
+    for (const value of ['a', 'b']) await w.send(value)
+    for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })
+    await w.cluster.time.untilTrue(() => w.state().isr.length === 1)
+    damage(w.cluster)
+    const [partition] = w.cluster.broker(1).partitions()
+    partition!.log.takeOffline(new DiskError('I/O error', 'EIO'))
+    await w.cluster.time.run(10_000)
+    for (const id of [2, 3]) await w.cluster.startBroker(id)
+    await w.cluster.time.run(3 * RECOVERY_TIMEOUT_MS)
+    assert.ok([2, 3].includes(w.state().leader), `broker ${w.state().leader} leads`)
+    assert.equal((await w.send('c')).offset, 2)
+  })
+}

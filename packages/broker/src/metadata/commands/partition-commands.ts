@@ -39,8 +39,8 @@ export interface FailedLog {
   /** Files or durable records are gone, and the log will lack them. Left out: the log will have everything that was synced. */
   readonly isLost?: boolean
   /**
-   * With `isLost`: the partition's leader epoch that the broker knew. A report that comes late must not take the partition from a replica
-   * that has copied everything again and leads since. Earlier versions leave it out.
+   * The partition's leader epoch when the broker sent the report. A late report must not take the partition from a replica that has
+   * recovered and leads since. Earlier versions leave it out, or send it only with `isLost`.
    */
   readonly knownEpoch?: number
   /**

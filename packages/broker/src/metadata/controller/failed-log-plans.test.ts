@@ -64,6 +64,8 @@ test('where the topic allows an unclean election, a failed log leaves the partit
   assert.deepEqual(after({ isr: [1] }, { options: { configs } }), left)
   assert.deepEqual(after({ isr: [1] }, { options: { configs }, one: log({ failedEpoch: -1 }) }), left)
   assert.equal(after({ isr: [1] }, { options: { configs }, one: log({ failedEpoch: 3 }) }).leader, 1, 'an old report')
+  const still = log({ failedEpoch: 3, knownEpoch: 4 })
+  assert.deepEqual(after({ isr: [1] }, { options: { configs }, one: still }), left, 'the log is still offline')
   assert.equal(after({ isr: [1] }, { options: { configs, fenced: [2, 3] } }).leader, 1)
   assert.equal(after({ isr: [1] }).leader, 1)
 })

@@ -67,13 +67,13 @@ function withoutLog(
     brokerId,
     failedEpoch,
     isLost = false,
-    knownEpoch = before.leaderEpoch,
+    knownEpoch,
   }: { brokerId: number } & Pick<FailedLog, 'failedEpoch' | 'isLost' | 'knownEpoch'>,
   rules: TopicRules,
 ): PartitionImage {
   const { isr, leader, leaderEpoch } = before
   // The broker tells it again, with this epoch, if it is still so.
-  if (isLost && leader === brokerId && knownEpoch < leaderEpoch) return before
+  if (isLost && leader === brokerId && (knownEpoch ?? leaderEpoch) < leaderEpoch) return before
   const lost = isLost ? [brokerId] : []
   const isInSync = leader === brokerId || isr.includes(brokerId)
   if (!isInSync && (!isLost || !before.replicas.includes(brokerId))) return before
@@ -84,7 +84,8 @@ function withoutLog(
   if (after.leader !== NO_LEADER || leader !== brokerId) return after
   // The files of a log that was open in this process may be restored. If the log was never open, its records are lost for good.
   if (isLost && failedEpoch < 0) return after
-  const isLate = failedEpoch >= 0 && leaderEpoch > failedEpoch
+  // The log may still be offline in a later epoch than that of its failure: the first report has raised the epoch.
+  const isLate = failedEpoch >= 0 && leaderEpoch > (knownEpoch ?? failedEpoch)
   if (!isLate && lastKnownElrOf(after).some(isEligible)) {
     // A live replica in doubt may have all records. The logs are compared, also this one if it is open again in time.
     return changePartition(before, { isr: others, lost, doubted: [brokerId] }, { ...rules, isEligible })

@@ -102,8 +102,8 @@ export class FailedLogReports implements Disposable {
 
   #described(log: FailedLog): FailedLog {
     const { image, isLost } = this.#options
-    if (!isLost(log.topicId, log.index)) return log
-    return { ...log, isLost: true, knownEpoch: partitionOf(image(), log.topicId, log.index)!.leaderEpoch }
+    const known = { ...log, knownEpoch: partitionOf(image(), log.topicId, log.index)!.leaderEpoch }
+    return isLost(log.topicId, log.index) ? { ...known, isLost: true } : known
   }
 
   async #tell(logs: readonly FailedLog[]): Promise<void> {
