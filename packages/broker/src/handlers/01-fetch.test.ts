@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base/deferred.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
@@ -17,6 +18,7 @@ import {
   type Settings,
   StillWorld,
 } from '../testing/still-world.ts'
+import { TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 async function open(options: { partitions?: number; settings?: Settings } = {}) {
   const world = await StillWorld.start({ settings: options.settings ?? {} })
@@ -314,4 +316,55 @@ test('damaged logs do not starve a batch that exceeds its limit while a later pa
     file.close()
   }
   assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[], [], [0], [0]])
+})
+
+test('a first batch above the limit of its partition counts against the limit of the fetch', async () => {
+  const opened = await open({ partitions: 3 })
+  for (const partition of [0, 1, 2]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
+  await using world = await opened.world.restart()
+  const client = await world.connect()
+  const small = { partitionMaxBytes: 100 }
+  assert.deepEqual((await fetchMany(client, [small, {}], { maxBytes: 1500 })).map(offsetsOf), [[0], []])
+  const file = world.disk.open('./data/t-0/00000000000000000000.log')
+  file.write(Buffer.alloc(20), 0)
+  file.close()
+  assert.deepEqual((await fetchMany(client, [small, small, {}], { maxBytes: 1500 })).map(offsetsOf), [[], [0], []])
+})
+
+/** All partitions but the last have their first batch only in the object store. */
+async function openTiered(partitions: number, settings: Settings = {}) {
+  const world = await StillWorld.start({ settings: { ...TIERED_BROKER, ...settings } })
+  const client = await world.connect()
+  const configs = { 'remote.storage.enable': 'true', 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
+  await world.createTopic(client, 't', { partitions, configs })
+  const patient = await world.connect({ isPatient: true })
+  for (let partition = 0; partition < partitions; partition++) {
+    await world.time.until(fill(patient, partition < partitions - 1 ? [1, 1] : [1], { partition, valueBytes: 600 }))
+  }
+  await world.time.run(15_000)
+  const asked = Array(partitions).fill({ partitionMaxBytes: 100 })
+  const fetch = async () => (await world.time.until(fetchMany(patient, asked))).map(offsetsOf)
+  return { world, fetch, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+}
+
+test('a fetch of throttled tiered partitions reads each at most twice', async (t) => {
+  const partitions = 12
+  await using opened = await openTiered(partitions, { 'remote.log.manager.fetch.max.bytes.per.second': '1' })
+  await opened.fetch()
+  const reads = [...opened.world.broker.partitions()].map((partition) => t.mock.method(partition, 'read').mock)
+  assert.deepEqual(await opened.fetch(), [...Array(partitions - 1).fill([]), [0]])
+  assert.equal(Math.max(...reads.map((read) => read.callCount())), 2)
+})
+
+test('an unresponsive object store does not starve a local batch that exceeds its limit', async (t) => {
+  await using opened = await openTiered(2)
+  const store = deferred<void>()
+  const { objects } = opened.world
+  const get = objects.get.bind(objects)
+  t.mock.method(objects, 'get', (...args: Parameters<typeof get>) => store.promise.then(() => get(...args)))
+  try {
+    assert.deepEqual(await opened.fetch(), [[], [0]])
+  } finally {
+    store.resolve()
+  }
 })

@@ -24,6 +24,7 @@ import {
   type FetchResponse,
   groupByTopic,
   hasNews,
+  hasRecords,
   isFound,
   isUrgent,
   type PartitionResult,
@@ -40,10 +41,11 @@ import {
 import { SendingThrottle } from './sending-throttle.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config'>
-type FailedReads = ReadonlyMap<SessionPartition, PartitionResult>
 
 /** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
 const GRANT_DIVISOR = 4
+/** No further oversized batch is tried after this time: each read from an unavailable object store takes `remote.fetch.max.wait.ms`. */
+const OVERSIZED_READS_MS_MAX = 250
 /** From this version on a client is told the leader's address (KIP-951). */
 const ENDPOINTS_FROM = 16
 
@@ -71,6 +73,7 @@ export class FetchOperation implements PartitionFetch {
   #released = false
   /** A request reports the follower's progress once, however often its partitions are read. */
   isObserved = false
+  isEmpty = true
   whenFull: WhenFull
   /** Whether a partition has changed since this round of reading began. */
   #hasMoved = false
@@ -230,14 +233,8 @@ export class FetchOperation implements PartitionFetch {
     return this.parts.config().selectsNearestReplica
   }
 
-  /**
-   * Reads all due partitions and answers whether the reply can be sent. If not, the partitions report their changes.
-   *
-   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has returned
-   * nothing, the other partitions are read again: otherwise a damaged log would starve those whose batches are larger than their limit.
-   * `failed` has the results that are not read again.
-   */
-  async #readAll(failed?: FailedReads): Promise<boolean> {
+  /** Reads all due partitions and answers whether the reply can be sent. If not, the partitions report their changes. */
+  async #readAll(): Promise<boolean> {
     const { partitions, incremental } = this.request.session
     partitions.takeMoved()
     this.#hasMoved = false
@@ -245,24 +242,25 @@ export class FetchOperation implements PartitionFetch {
     this.throttle?.begin()
     const due = partitions.due()
     let reading: Reading[] = []
-    let firstFileRead: SessionPartition | null = null
+    let firstFileRead: number | null = null
     for (const target of due) {
       // Reads of files run side by side as long as all of them fit into the limit, even if each brings its maximum.
       if (this.#readingBytes > 0 && this.#leftBytes <= 0) {
         await this.#finish(reading, due)
         reading = []
       }
-      const result = failed?.get(target) ?? readPartition(this, target, this.#leftBytes)
+      this.isEmpty = this.#readBytes === 0 && this.#readingBytes === 0
+      const result = readPartition(this, target, this.#leftBytes)
+      if (result instanceof Promise) firstFileRead ??= reading.length
       reading.push(result)
-      if (result instanceof Promise && this.isEmpty) firstFileRead ??= target
       if (result instanceof Promise) this.#readingBytes += Math.max(1, Math.min(target.asked.maxBytes, this.#leftBytes))
       else this.#add(result)
     }
     if (this.#readingBytes > 0) await this.#finish(reading, due)
     else this.#results.push(...(reading as PartitionResult[]))
     this.isObserved = true
-    const first = firstFileRead && this.#results.find(({ target }) => target === firstFileRead)
-    if (first?.lease === EMPTY_LEASE && !this.#released) return this.#readAll(this.#takeFailed(first, failed))
+    if (firstFileRead !== null) await this.#readOversized(firstFileRead)
+    if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
     // Only an incremental reply may leave out partitions, so only there can a partition be skipped.
     const atRest = incremental ? this.#results.filter((result) => isAtRest(this, result)) : []
@@ -280,10 +278,6 @@ export class FetchOperation implements PartitionFetch {
       target.listen()
     }
     this.#foundBytes = this.#readBytes
-  }
-
-  get isEmpty(): boolean {
-    return this.#readBytes === 0 && this.#readingBytes === 0
   }
 
   /** How much of the limit is left if every unfinished read brings its maximum. */
@@ -313,7 +307,7 @@ export class FetchOperation implements PartitionFetch {
    * before. Otherwise a partition with large batches could come away empty every time.
    */
   async #readSkipped(): Promise<void> {
-    const index = this.#results.findIndex(({ lease }) => lease.bytes > 0 || lease === SKIPPED_LEASE)
+    const index = this.#results.findIndex(hasRecords)
     const { lease, target } = this.#results[index]!
     if (lease !== SKIPPED_LEASE) return
     const results = this.#results.map(withoutRecords)
@@ -329,21 +323,53 @@ export class FetchOperation implements PartitionFetch {
     this.#hasSkipped = true
   }
 
-  /** Drops all results. Returns those with an error, together with `first` and the `earlier` ones. */
-  #takeFailed(first: PartitionResult, earlier?: FailedReads): FailedReads {
-    const failed = this.#results.filter(
-      (result) => result === first || result.response.errorCode !== 0 || earlier?.has(result.target),
-    )
-    this.#dropResults()
-    return new Map(failed.map((result) => [result.target, result]))
+  /**
+   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has returned
+   * nothing, the following partitions are read again until one has records. Otherwise a damaged log or a slow object store would starve
+   * those whose batches are larger than their limit.
+   */
+  async #readOversized(firstFileRead: number): Promise<void> {
+    const { clock } = this.parts
+    const deadlineMs = clock.monotonicMs() + OVERSIZED_READS_MS_MAX
+    const results = this.#results
+    this.throttle?.begin()
+    for (let index = 0; index < results.length && !this.#released && clock.monotonicMs() < deadlineMs; index++) {
+      const earlier = results[index]!
+      if (index > firstFileRead && earlier.lease === EMPTY_LEASE && !isUrgent(earlier)) {
+        this.isEmpty = true
+        const reading = readPartition(this, earlier.target, this.#limitBytes)
+        earlier.target.listen()
+        const result = await reading
+        if (this.#released) return result.lease.release()
+        results[index] = result
+        this.#add(result)
+      }
+      if (hasRecords(results[index]!)) return
+    }
   }
 
-  #add({ lease }: PartitionResult): void {
-    this.#readBytes += lease.bytes
-    if (lease.isMirrorEnd === true) this.#mirrorEndBytes += lease.bytes
+  /** The first batch may be larger than what was reserved for it. Drops the records of later partitions that no longer fit. */
+  #dropExcess(): void {
+    let bytes = 0
+    for (const [index, result] of this.#results.entries()) {
+      const { lease } = result
+      if (bytes === 0 || lease.bytes === 0 || bytes + lease.bytes <= this.#limitBytes) bytes += lease.bytes
+      else {
+        this.#add(result, -1)
+        lease.release()
+        this.#results[index] = withoutRecords(result)
+        this.#hasSkipped = true
+      }
+    }
+  }
+
+  #add({ lease }: PartitionResult, sign: 1 | -1 = 1): void {
+    const bytes = sign * lease.bytes
+    this.#readBytes += bytes
+    if (lease.isMirrorEnd === true) this.#mirrorEndBytes += bytes
     if (lease === SKIPPED_LEASE) this.#hasSkipped = true
     if (lease === LATE_LEASE) this.#isLate = true
-    if (!lease.isCounted) this.#lentBytes += lease.bytes
+    if (!lease.isCounted) this.#lentBytes += bytes
   }
 
   /** While less than a large block can be granted, all fetches use small blocks. */
@@ -370,6 +396,7 @@ export class FetchOperation implements PartitionFetch {
     this.#lentBytes = 0
     this.#hasSkipped = false
     this.#isLate = false
+    this.isEmpty = true
   }
 
   #respond(): FetchResponse {

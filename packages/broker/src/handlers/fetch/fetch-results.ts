@@ -31,6 +31,11 @@ export function isUrgent({ response }: PartitionResult): boolean {
   return errorCode !== 0 || divergingEpoch !== undefined || preferredReadReplica !== undefined
 }
 
+/** Also true if the records were not read for lack of memory. */
+export function hasRecords({ lease }: PartitionResult): boolean {
+  return lease.bytes > 0 || lease === SKIPPED_LEASE
+}
+
 /** Whether an incremental reply has to name the partition. */
 export function hasNews(result: PartitionResult): boolean {
   const { target, response, lease } = result

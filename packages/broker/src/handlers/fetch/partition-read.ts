@@ -47,7 +47,7 @@ export interface PartitionFetch {
   readonly selectsNearestReplica: boolean
   /** Whether the follower's progress in this fetch was already reported to the partitions. */
   readonly isObserved: boolean
-  /** Whether nothing was read yet: the first batch is read however large it is. */
+  /** Whether no earlier partition has records: the first batch is read however large it is. */
   readonly isEmpty: boolean
   readonly whenFull: WhenFull
 }
