@@ -148,6 +148,31 @@ test('a damaged base offset does not make a log longer if its batch fills a read
   assert.equal(log.logEndOffset, 1)
 })
 
+test('a base offset that spans two sectors exposes a damaged predecessor, but its torn write does not cost one', async () => {
+  const boundary = 1024
+  const valueBytes = 500 + boundary - 7 - BATCH_BYTES - testBatch({ valueBytes: 500 }).length
+  const cases = [
+    { gap: 1000, end: 1002, damage: (bytes: Buffer) => bytes.fill(0, boundary) },
+    { gap: 1000, end: 1002, damage: (bytes: Buffer) => bytes.fill(0, boundary - 7, boundary) },
+    { gap: 0, end: 1, damage: (bytes: Buffer) => bytes.writeBigInt64BE(33n, BATCH_BYTES) },
+  ]
+  for (const { gap, end, damage } of cases) {
+    const fixture = new LogFixture()
+    const written = await fixture.finished(fixture.open())
+    fixture.append(written)
+    for (const [index, batch] of [testBatch({ valueBytes }), testBatch()].entries()) {
+      batch.writeBigInt64BE(BigInt(1 + gap + index), 0)
+      written.appendAsFollower(batch, 0)
+    }
+    await fixture.finished(written[Symbol.asyncDispose]())
+    const bytes = fixture.disk.readFile(FIRST)
+    assert.equal(bytes.length - BATCH_BYTES, boundary - 7)
+    damage(bytes)
+    fixture.disk.replaceFile(FIRST, bytes)
+    assert.equal((await fixture.finished(fixture.open())).logEndOffset, end)
+  }
+})
+
 test('the segments behind damage are kept with it, as they are', async () => {
   const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
   const path = `${DIRECTORY}/00000000000000000004.log`

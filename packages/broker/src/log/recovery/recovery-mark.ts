@@ -26,7 +26,7 @@ export const MARK_NAME = '.ottla_mark'
 
 const TITLE = 'ottla-mark 1 '
 /** A disk writes a sector completely or not at all. */
-const SECTOR_BYTES = 512
+export const SECTOR_BYTES = 512
 /** The first line, with 8 digits of checksum and the newline. */
 const TITLE_BYTES = TITLE.length + 8 + 1
 

@@ -51,7 +51,9 @@ import type { AbortedTransaction } from '../segment/transaction-index.ts'
 import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { findMissing } from './missing-segments.ts'
-import { isMarkOf, type RecoveryMark, readMark, removeMark } from './recovery-mark.ts'
+import { isMarkOf, type RecoveryMark, readMark, removeMark, SECTOR_BYTES } from './recovery-mark.ts'
+
+const BASE_OFFSET_BYTES = 8
 
 export interface RecoveryOptions {
   readonly disk: Disk
@@ -350,7 +352,8 @@ class Recovery {
         const next = batchPosition + batchSize(buffer, at)
         const nextOffset =
           next === fileBytes ? nextSegmentOffset : (offsetAfter(buffer, at) ?? readBaseOffset(segment.open(), next))
-        if (isMisplaced(buffer, at, { endOffset, nextOffset })) return false
+        const mayBeTorn = next < fileBytes && (next % SECTOR_BYTES) + BASE_OFFSET_BYTES > SECTOR_BYTES
+        if (isMisplaced(buffer, at, { endOffset, nextOffset, mayBeTorn })) return false
       }
       segment.add(indexedBatch(buffer, at), indexIntervalBytes)
       this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
@@ -503,9 +506,16 @@ function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: E
 /**
  * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
  * a log that kept this batch would seem longer than the other replicas and win an election.
+ *
+ * `mayBeTorn`: the successor's offset spans two sectors, and a power failure may have kept only one. That lowers it, so only an exact
+ * fit counts.
  */
-function isMisplaced(buffer: Buffer, at: number, around: { endOffset: number; nextOffset: number }): boolean {
-  const { endOffset, nextOffset } = around
+function isMisplaced(
+  buffer: Buffer,
+  at: number,
+  { endOffset, nextOffset, mayBeTorn }: { endOffset: number; nextOffset: number; mayBeTorn: boolean },
+): boolean {
+  if (mayBeTorn) return nextOffset === endOffset + batchLastOffsetDelta(buffer, at) + 1
   return nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
 }
 
