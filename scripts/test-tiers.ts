@@ -160,7 +160,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.6,
     },
-    { files: ['interop/round-trip'] },
+    { files: within('interop', 'round-trip', 'manual-languages') },
   ],
 }
 

@@ -1,0 +1,80 @@
+/**
+ * What the programs of the manual take for granted: names that an earlier block has declared, and the application's own functions and
+ * modules. A block that uses another name fails with a ReferenceError until that name is added here.
+ */
+
+/** What a handler of the application prints. */
+export const HANDLED = 'handled'
+
+const HANDLER = `async () => console.log('${HANDLED}')`
+
+/** Each expression may use the names above it. */
+const NAMES: Readonly<Record<string, string>> = {
+  brokers: "['kafka1:9092']",
+  logger: '{ info() {}, warn() {}, error() {} }',
+  schema:
+    "{ type: 'record', name: 'Order', fields: [{ name: 'book', type: 'string' }, { name: 'count', type: 'int' }] }",
+  options: "{ client: { brokers }, consumer: { groupId: 'billing' } }",
+  OttlaServer: "(await import('ottla/nestjs')).OttlaServer",
+  kafka: 'new ottla.Kafka({ brokers })',
+  client: 'await kafka.client()',
+  admin: 'await kafka.admin()',
+  producer: 'await kafka.producer()',
+  consumer: "await kafka.consumer({ group: 'context', topics: ['orders'] })",
+  bill: HANDLER,
+  handle: HANDLER,
+  sendMail: HANDLER,
+  setAside: HANDLER,
+  databaseIsBack: 'async () => {}',
+}
+
+/** Files beside the programs. */
+export const MODULES: Readonly<Record<string, string>> = {
+  'app.module.js': `
+    import { Controller, Module } from '@nestjs/common'
+    import { EventPattern } from '@nestjs/microservices'
+    class Billing { bill() { console.log('${HANDLED}') } }
+    EventPattern('orders')(Billing.prototype, 'bill', Object.getOwnPropertyDescriptor(Billing.prototype, 'bill'))
+    Controller()(Billing)
+    export class AppModule {}
+    Module({ controllers: [Billing] })(AppModule)`,
+  // As the real package is without an SDK: it does nothing.
+  'node_modules/@opentelemetry/api/index.js': `
+    const span = { setAttributes() {}, recordException() {}, setStatus() {}, end() {} }
+    exports.trace = { getTracer: () => ({ startActiveSpan: (_name, _options, _context, act) => act(span) }) }
+    exports.context = { active: () => ({}) }
+    exports.propagation = { inject() {}, extract: (context) => context, fields: () => [] }
+    exports.SpanKind = { PRODUCER: 3, CONSUMER: 4 }
+    exports.SpanStatusCode = { ERROR: 2 }`,
+}
+
+/**
+ * A module that defines what a fragment uses and does not declare, as globals. Its client closes when the fragment has ended, or at SIGTERM
+ * unless the fragment handles that itself. For a whole program it is empty: that must import and close everything itself.
+ */
+export function contextFor(code: string): string {
+  const own = code.replaceAll(/\/\/ .*|'[^'\n]*'/g, '')
+  const needed = new Set(Object.keys(NAMES).filter((name) => uses(own, name) && !declares(own, name)))
+  for (const [name, expression] of Object.entries(NAMES).toReversed()) {
+    if (needed.has(name)) for (const other of Object.keys(NAMES)) if (uses(expression, other)) needed.add(other)
+  }
+  const definitions = Object.entries(NAMES).filter(([name]) => needed.has(name))
+  const isFragment = !/^import /m.test(code)
+  const hasClient = needed.has('kafka')
+  return [
+    "import * as ottla from 'ottla'",
+    ...(isFragment ? ['Object.assign(globalThis, ottla)'] : []),
+    ...definitions.map(([name, expression]) => `globalThis.${name} = ${expression}`),
+    `export const close = () => ${hasClient ? 'kafka.close()' : '{}'}`,
+    ...(hasClient && !code.includes('SIGTERM') ? ["process.once('SIGTERM', close)"] : []),
+  ].join('\n')
+}
+
+/** Not as a property or the key of one. */
+function uses(code: string, name: string): boolean {
+  return new RegExp(`(?<![\\w]|[^.]\\.)${name}\\b(?!:)`).test(code)
+}
+
+function declares(code: string, name: string): boolean {
+  return new RegExp(`(?:const|let|using|function) ${name}\\b|^import .*\\b${name}\\b`, 'm').test(code)
+}
