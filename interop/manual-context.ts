@@ -20,7 +20,7 @@ const NAMES: Readonly<Record<string, string>> = {
   client: 'await kafka.client()',
   admin: 'await kafka.admin()',
   producer: 'await kafka.producer()',
-  consumer: "await kafka.consumer({ group: 'context', topics: ['orders'] })",
+  consumer: "await kafka.consumer({ group: 'context', topics: ['orders'] }).then((one) => one.ready().then(() => one))",
   bill: HANDLER,
   handle: HANDLER,
   sendMail: HANDLER,
