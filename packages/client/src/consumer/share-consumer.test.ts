@@ -211,6 +211,6 @@ test('disposing the client ends a consumer that is reading', async () => {
   handled.catch(() => undefined)
   await it.time.run(500)
   await settled(it.time, it.client[Symbol.asyncDispose](), 1_000)
-  await assert.rejects(settled(it.time, handled, 1_000), { name: 'DisposedError' })
+  await settled(it.time, handled, 1_000)
   assert.equal(it.client.parts.size, 0)
 })

@@ -112,7 +112,8 @@ export class ShareConsumer {
    * error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. However long a
    * handler takes, the consumer renews its lock. If the lock is lost all the same, `record.signal` aborts.
    *
-   * Rejects with the signal's reason, with DisposedError, or if the consumer cannot be a member of the group.
+   * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
+   * signal's reason, or if the consumer cannot be a member of the group.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -121,26 +122,30 @@ export class ShareConsumer {
       throw new RangeError(`Cannot handle records with concurrency ${concurrency}: give a whole number from 1 on`)
     if (typeof backoffMs !== 'function')
       throw new TypeError('backoffMs must be a function of the delivery count, such as () => 1000')
+    const wasLeaving = this.#leaving !== null
     const workers = Array.from({ length: concurrency }, async () => {
       for (;;) await this.#handle(await this.#ready.next(signal), { handler, backoffMs })
     })
     this.#forEachCount++
     const [outcome] = await Promise.allSettled(workers)
     this.#forEachCount--
-    throw (outcome as PromiseRejectedResult).reason
+    await this.#endReading((outcome as PromiseRejectedResult).reason, { wasLeaving })
   }
 
   /**
-   * Gives the records one after another. The program accepts, releases or rejects each of them, before its lock ends. Rejects as `forEach`
-   * does.
+   * Gives the records one after another. The program accepts, releases or rejects each of them, before its lock ends. Ends and rejects as
+   * `forEach` does.
    */
   async *records({
     signal = new AbortController().signal,
   }: {
     signal?: AbortSignal
   } = {}): AsyncGenerator<ShareRecord, void, void> {
+    const wasLeaving = this.#leaving !== null
     for (;;) {
-      const { record, held } = await this.#ready.next(signal)
+      const next = await this.#ready.next(signal).catch((error: unknown) => this.#endReading(error, { wasLeaving }))
+      if (next === undefined) return
+      const { record, held } = next
       held.isRenewed = false
       const startMs = this.#nowMs
       yield record
@@ -191,6 +196,12 @@ export class ShareConsumer {
     await this.#membership.leave({ signal }).catch(() => undefined)
     cut.cancel()
     this.#client.parts.delete(this)
+  }
+
+  /** Throws the error that has ended a reader, unless it only says that the application has closed the consumer meanwhile. */
+  async #endReading(error: unknown, { wasLeaving }: { wasLeaving: boolean }): Promise<undefined> {
+    if (wasLeaving || this.#leaving === null || !(error instanceof DisposedError)) throw error
+    await this.#leaving
   }
 
   /** Ends the calls that read. */
