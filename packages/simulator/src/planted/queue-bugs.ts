@@ -65,13 +65,14 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'busy-worker-keeps-records',
     focus: 'queues',
-    what: 'A worker keeps records that no free handler can start, while other workers are idle',
+    what: 'A worker takes and keeps records that no free handler can start, while other workers are idle',
     edits: [
       {
         file: 'client/src/consumer/share/ready-records.ts',
         from: 'const READY_MS_MAX = 100',
         to: 'const READY_MS_MAX = 100_000',
       },
+      { file: 'client/src/consumer/share/ready-records.ts', from: 'this.prefetch.count(free)', to: 'Infinity' },
     ],
   },
   {
@@ -100,6 +101,11 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
         file: 'client/src/consumer/share/held-records.ts',
         from: '    if (NOT_HELD.has(error.error)) {',
         to: '    if (false) {',
+      },
+      {
+        file: 'client/src/consumer/share/held-records.ts',
+        from: '    if (earlier !== undefined) this.#lose(',
+        to: '    if (earlier !== undefined) this.#held.get(held.key)!.set(-1 - held.offset, earlier)\n    if (false) this.#lose(',
       },
     ],
   },

@@ -135,7 +135,8 @@ export interface TopicImage {
 
 /** The revision at which the topic was created. For a topic that an earlier release has changed, that of its last such change. */
 export function createdRevisionOf(topic: TopicImage): number {
-  return topic.createdRevision ?? topic.revision
+  // A document that was copied to another store has a revision of the first one.
+  return Math.min(topic.createdRevision ?? topic.revision, topic.revision)
 }
 
 /** A document with consecutive partitions. Its topic may not exist yet, or any more: see `documents.ts`. */
