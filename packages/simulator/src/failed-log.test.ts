@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk/disk.ts'
+import { testBatch } from '@ottla/broker/log/testing.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
@@ -136,5 +137,30 @@ for (const [name, damage] of Object.entries({
     await w.cluster.time.run(3 * RECOVERY_TIMEOUT_MS)
     assert.ok([2, 3].includes(w.state().leader), `broker ${w.state().leader} leads`)
     assert.equal((await w.send('c')).offset, 2)
+  })
+}
+
+for (const isDamaged of [true, false]) {
+  test(`a follower whose truncation has failed ${isDamaged ? 'does not serve if it has lost records' : 'may lead'}`, async () => {
+    await using w = await world('truncation')
+    for (const value of ['a', 'b', 'c']) await w.send(value)
+    await w.cluster.stopBroker(3)
+    await w.cluster.time.run(1000)
+    const { log } = [...w.cluster.broker(2).partitions()][0]!
+    const disk = w.cluster.disk(2)
+    const committedBytes = disk.stat(LOG_PATH)!.size
+    log.append(testBatch(), 0, { leaderEpoch: 0, appendTimeMs: 0 })
+    disk.failNext({ operation: 'truncate', path: LOG_PATH, code: 'EIO' })
+    await assert.rejects(w.cluster.time.until(log.changes.truncateTo(3)))
+    const file = disk.open(LOG_PATH)
+    file.truncate(committedBytes)
+    if (isDamaged) file.write(Buffer.from('?'), committedBytes - 2)
+    file.close()
+    await w.cluster.stopBroker(1)
+    await w.cluster.time.run(10_000)
+    assert.equal([...w.cluster.broker(2).partitions()][0]!.isOffline, isDamaged)
+    for (const id of [1, 3]) await w.cluster.startBroker(id)
+    await w.cluster.time.untilTrue(() => w.state().isr.length === 3)
+    assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
   })
 }

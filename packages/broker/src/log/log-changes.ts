@@ -31,7 +31,8 @@ export class LogChanges {
   #change: Deferred<void> | null = null
   /** Resolves when the last truncation has ended, also if it failed. */
   #truncation: Deferred<void> | null = null
-  #isPartlyTruncated = false
+  /** The target offset of a truncation that has failed. */
+  #failedTruncation: number | null = null
   /** Removing or replacing segments has failed, so some of their files may be gone. */
   #arePartlyRemoved = false
   #restartOffset: number | null = null
@@ -46,13 +47,16 @@ export class LogChanges {
   }
   /** A truncation has failed: `logStartOffset` and `syncedOffset` are those from before it, and only the checkpoints are right. */
   get isPartlyTruncated(): boolean {
-    return this.#isPartlyTruncated
+    return this.#failedTruncation !== null
+  }
+  get failedTruncation(): number | null {
+    return this.#failedTruncation
   }
   /** `removeOldest` is allowed: also after the disk had no room for new records, because it makes room. */
   get canShrink(): boolean {
     const { state, writer, segments } = this.#parts
     if (state.stage !== 'open') return false
-    const areSegmentsSure = !this.#isPartlyTruncated && !this.#arePartlyRemoved && segments.count > 0
+    const areSegmentsSure = !this.isPartlyTruncated && !this.#arePartlyRemoved && segments.count > 0
     return state.failure === null || (writer.isFull && areSegmentsSure)
   }
 
@@ -237,7 +241,7 @@ export class LogChanges {
       // The offset lay inside a batch, which was removed as a whole: the next one is appended below it.
       if (range.logEndOffset < lowest && this.isTruncating) await state.observer?.lowerCheckpoints(range.logEndOffset)
     } catch (error) {
-      this.#isPartlyTruncated = true
+      this.#failedTruncation = lowest
       writer.fail('truncate', error)
       state.throwIfFailed()
     }

@@ -360,7 +360,7 @@ export class LogOpener implements AsyncDisposable {
     })
     try {
       if (recalled === null) {
-        this.#refuseCut(replica, { partition, directory, segmentJitter }, known?.syncedOffset ?? 0)
+        this.#refuseCut(replica, { partition, directory, segmentJitter }, failed ? keptOffsetOf(failed) : 0)
         await settleOpened(disk, { partition, directory, segmentJitter })
       }
     } catch (error) {
@@ -374,12 +374,12 @@ export class LogOpener implements AsyncDisposable {
 
   /**
    * Throws DiskError if the log has lost durable records, and could be elected without them. It is taken into use when the controller
-   * knows of that. What is left of it may go on at once if no other replica has the records. `syncedOffset` is that of the failed log
+   * knows of that. What is left of it may go on at once if no other replica has the records. `keptOffset` is that of the failed log
    * that this one replaces: the checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
    */
-  #refuseCut(replica: Replica, held: Held, syncedOffset: number): void {
+  #refuseCut(replica: Replica, held: Held, keptOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
-    const durableEnd = Math.max(durableEndOf(held), syncedOffset)
+    const durableEnd = Math.max(durableEndOf(held), keptOffset)
     const key = keyOfReplica(replica)
     this.#cut.delete(key)
     const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
@@ -430,6 +430,15 @@ export class LogOpener implements AsyncDisposable {
     this.#waiting.clear()
     await this.opened()
   }
+}
+
+/**
+ * The offset up to which a failed log must be complete when it is reopened. A truncation removes whole batches, so it may end below its
+ * target: then only committed records count.
+ */
+function keptOffsetOf({ log, highWatermark }: Partition): number {
+  const target = log.changes.failedTruncation
+  return target === null ? log.syncedOffset : Math.min(log.syncedOffset, highWatermark, target)
 }
 
 function keyOfReplica({ topic, image }: Replica): string {
