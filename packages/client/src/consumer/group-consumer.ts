@@ -237,15 +237,14 @@ export class GroupConsumer {
    * Continues to read these partitions, or all that the member has, from there on, and commits that position as usual. In a
    * handler, the record or batch that it has does not count as processed, and does not come again. Can be called in
    * `onAssigned`. Without `partitions`, a member that has none yet first waits for them, as `ready` does. Rejects with RangeError if the
-   * member does not have a partition, or for a negative offset.
+   * member does not have a partition, or for a negative offset, and with the error that has ended the member.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
       throw new RangeError(`Cannot seek to offset ${to}: give a whole number from 0 on`)
     const member = this.#member
     if (partitions !== undefined) return await member.partitions.seek(this.#owned(partitions, 'seek in'), to)
-    // The assignment may be waiting for a handler or callback.
-    if (!member.partitions.areAssigned && member.end === null && !member.isCaller)
+    if (!member.partitions.areAssigned && !this.#isClosed && !member.mayWaitForCaller)
       await untilAssigned(member, { ports: this.#client.ports, needsPositions: false })
     await member.partitions.seek(member.partitions.all, to)
   }

@@ -169,3 +169,43 @@ test('a partition that the member does not have, and an offset that is none, are
   it.consumer.resume(places(7))
   await settled(it.time, it.consumer.leave(), 1000)
 })
+
+for (const event of ['leave', 'rebalance'] as const) {
+  test(`a handler that seeks back to its record during a ${event} has not processed it`, async () => {
+    const it = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
+    const database = deferred<void>()
+    const reading = it.consumer.forEach(async (record) => {
+      if (record.partition !== 0 || record.offset !== 2) return
+      await database.promise
+      it.consumer.pause()
+      await it.consumer.seek(record.offset, [record])
+    })
+    await it.time.run(100)
+    if (event === 'leave') void it.consumer.leave()
+    else it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    await it.time.run(4000)
+    database.resolve()
+    await it.time.run(1000)
+    assert.equal(it.committed.get(0), 2)
+    await it.end(reading)
+  })
+}
+
+test('seek in a loop does not wait for the rebalance that waits for the loop', async () => {
+  const it = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
+  const records = it.consumer.records()
+  assert.deepEqual([await take(it, records), await take(it, records)], ['0:0', '0:1'])
+  it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await it.time.run(4000)
+  await settled(it.time, it.consumer.seek(1), 100)
+  await settled(it.time, records.next(), 5000)
+  assert.equal(it.committed.get(0), 1)
+  await settled(it.time, it.consumer.leave(), 1000)
+})
+
+test('seek rejects when an error has ended the member, whose successor would ignore it', async () => {
+  const it = await member({ processingTimeoutMs: 8000 })
+  await it.time.run(20_000)
+  await assert.rejects(it.consumer.seek(0), { name: 'ProcessingTimeoutError' })
+  await settled(it.time, it.consumer.leave(), 1000)
+})

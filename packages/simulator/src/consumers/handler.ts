@@ -139,6 +139,7 @@ export class Handler {
       trial.count('handler aborted')
       throw new Error('The work was cancelled')
     }
+    if (setup.seeks && !setup.isLoop && member.strikes(12)) return await member.retryBySeek(call.records[0]!.partition)
     if (setup.commits === 'transactions') return await this.#transact(call)
     if (!setup.isLoop && member.strikes(5)) throw new BadRecordError()
     const commits = random.below(setup.commits === 'manual' ? 2 : 10) === 0

@@ -121,6 +121,18 @@ export class Member {
     return undefined
   }
 
+  /** A handler returns without processing its record, as applications do with other clients. The partition may be on its way out. */
+  async retryBySeek(partition: number): Promise<void> {
+    const { ledger, trial } = this.#options
+    const owned = this.consumer.assignment.find((one) => one.partition === partition)
+    if (owned === undefined) return
+    const offset = Math.min(ledger.firstNew(partition), owned.offset ?? 0)
+    this.#log(`retries by a seek to ${offset} in ${partition}`)
+    trial.count('seek')
+    if (this.passes.has(partition)) this.passes.set(partition, new Pass(offset))
+    await this.consumer.seek(offset, [owned])
+  }
+
   async #read(signal: AbortSignal): Promise<void> {
     const { way, concurrency: partitions, attempts, hasDeadLetters } = this.#options.setup
     const { consumer } = this

@@ -38,6 +38,12 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'seek-ignored-during-revocation',
+    focus,
+    what: 'A handler seeks back to its record while the partition is being revoked, and the record is committed',
+    edits: [{ file: `${GROUP}/owned-partition.ts`, from: 'return this.progress.seek(offset)', to: 'return' }],
+  },
+  {
     name: 'timer-commits-running-record',
     focus,
     what: 'A commit from a timer that an earlier handler has set counts the record of the running handler',

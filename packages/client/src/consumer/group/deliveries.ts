@@ -64,6 +64,11 @@ export class Deliveries {
     return this.#reader.callsHandlers ? [...this.#current] : []
   }
 
+  /** Whether a loop works on a batch. */
+  get areInLoop(): boolean {
+    return !this.#reader.callsHandlers && this.#current.size > 0
+  }
+
   get reader(): Reader {
     return this.#reader
   }

@@ -132,9 +132,9 @@ export class GroupMember implements CallHost {
     return this.#endReason
   }
 
-  /** Whether the caller is one of the member's handlers or callbacks. */
-  get isCaller(): boolean {
-    return this.#callbacks.isInside || this.deliveries.ofCaller !== null
+  /** Whether a rebalance may be waiting for the caller: it is one of the member's handlers or callbacks, or a loop has records in progress. */
+  get mayWaitForCaller(): boolean {
+    return this.#callbacks.isInside || this.deliveries.ofCaller !== null || this.deliveries.areInLoop
   }
 
   subscribe(topics: readonly string[]): void {

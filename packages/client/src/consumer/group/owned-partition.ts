@@ -94,9 +94,12 @@ export class OwnedPartition implements GroupPartition {
     if (this.position !== null) this.#fetcher.resume(this.position)
   }
 
-  /** Continues at this offset, also if it was not known yet where to begin. */
+  /**
+   * Continues at this offset, also if it was not known yet where to begin. In a partition that is being revoked it only sets the offset to
+   * commit: a handler that seeks back to its record has not processed it.
+   */
   seek(offset: number): void {
-    if (!this.progress.isReadable) return
+    if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
     this.#cancel('the application has moved to another offset')
