@@ -33,3 +33,9 @@ test("an application's error takes the blame of its cause, unless it has its own
   cycle.cause = cycle
   for (const other of [cycle, null, 'text', { blame: 'the weather' }]) assert.equal(blameOf(other), 'record')
 })
+
+test('a send that times out because its topic does not exist is not retried forever', () => {
+  const blameWith = (cause: Error) => blameOf(new errors.DeliveryTimeoutError('late', { cause }))
+  assert.equal(blameWith(new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')), 'environment')
+  assert.equal(blameWith(new ProtocolError('NOT_LEADER_OR_FOLLOWER')), 'transient')
+})

@@ -2,6 +2,7 @@
  * Owns the errors that arise between a client and its brokers. An error that a broker has answered is a ProtocolError
  * of the protocol package. Each message says what was tried, why it failed and, if known, what to do.
  */
+import { ProtocolError } from '@ottla/protocol/errors.ts'
 
 /**
  * What is to blame for an error, and so what `forEach` does with `attempts` or `deadLetters` when a handler throws it:
@@ -83,8 +84,8 @@ export class RecordTooLargeError extends Error {
  */
 export class DeliveryTimeoutError extends Error {
   override name = 'DeliveryTimeoutError'
-  /** Always `transient`. */
-  readonly blame?: Blame = 'transient'
+  /** `environment` if the topic does not exist, otherwise `transient`. */
+  readonly blame?: Blame = isMissingTopic(this.cause) ? 'environment' : 'transient'
 }
 
 /**
@@ -141,4 +142,8 @@ export class SchemaRegistryError extends Error {
   get isTemporary(): boolean {
     return this.code === 'away' || this.code === 'failing'
   }
+}
+
+function isMissingTopic(error: unknown): boolean {
+  return error instanceof ProtocolError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.error)
 }

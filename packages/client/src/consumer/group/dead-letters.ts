@@ -23,6 +23,8 @@ export interface Failure {
 
 const PREFIX = 'kafka_dlt-'
 const EXCEPTION = `${PREFIX}exception-`
+/** Of each header about the error, in characters. An error that quotes its record must not make the dead letter too large to store. */
+const ERROR_TEXT_LENGTH_MAX = 8192
 
 /** The headers of an earlier error are replaced. Those of an earlier topic stay in front of the new ones. */
 export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppendTime }: Failure): ProducerRecord {
@@ -38,17 +40,24 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
   const headers = [
     ...record.headers.filter((header) => !header.key.startsWith(EXCEPTION)),
     ...Object.entries(origin).map(([name, text]) => ({ key: `${PREFIX}original-${name}`, value: text })),
-    ...Object.entries(described(error)).map(([name, text]) => ({ key: `${EXCEPTION}${name}`, value: text })),
+    ...Object.entries(described(error)).map(([name, text]) => ({ key: `${EXCEPTION}${name}`, value: errorText(text) })),
   ]
   return { key, value, headers }
 }
 
 /** In place of the name of a Java class there is the name of the error. */
-function described(error: unknown): Record<string, string> {
+function described(error: unknown): Record<string, unknown> {
   if (!(error instanceof Error)) return { fqcn: typeof error, message: messageOf(error) }
   const { name, message, stack = '', cause } = error
   const reason = cause instanceof Error ? { 'cause-fqcn': cause.name } : {}
   return { fqcn: name, ...reason, message, stacktrace: stack }
+}
+
+/** Libraries set the properties of an error to anything, such as a list of messages. The end of a long stack has its frames. */
+function errorText(property: unknown): string {
+  const text = messageOf(property)
+  if (text.length <= ERROR_TEXT_LENGTH_MAX) return text
+  return `${text.slice(0, ERROR_TEXT_LENGTH_MAX / 2 - 1)}…${text.slice(-ERROR_TEXT_LENGTH_MAX / 2)}`
 }
 
 /** For what a handler throws that is no Error, as NestJS does with `{ status, message }`. */
