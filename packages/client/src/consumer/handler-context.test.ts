@@ -180,3 +180,31 @@ test('a first commit late in a long run skips no record in progress, and later o
   assert.deepEqual(it.happened(), ['commit 0@10005 as 1', 'commit 0@10008 as 1'])
   await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
 })
+
+test('with keys, leave in a handler waits for the other handlers of its partition, and commits their records', async () => {
+  const it = await classicWorld()
+  it.script.assigned = places(0)
+  const consumer = await it.join()
+  const reading = consumer.forEach(
+    async ({ offset }) => {
+      await it.time.sleep(offset === 2 ? 10 : 300)
+      if (offset === 2) await consumer.leave()
+    },
+    { concurrency: { keys: 3 } },
+  )
+  await settled(it.time, reading, 1000)
+  assert.equal(it.committed.get(0), 2)
+})
+
+test('handlers that all call leave do not wait for each other', async () => {
+  const it = await classicWorld()
+  const consumer = await it.join({ onLost: (lost) => assert.deepEqual(lost, []) })
+  const reading = consumer.forEach(
+    async ({ partition }) => {
+      await it.time.sleep(100 + partition)
+      await consumer.leave()
+    },
+    { concurrency: 3 },
+  )
+  await settled(it.time, reading, 1000)
+})

@@ -100,9 +100,9 @@ export class Deliveries {
     this.#reader = NO_READER
   }
 
-  /** The delivery that may be waiting for the caller; null if the caller is no handler. */
-  get ofCaller(): Delivery | null {
-    return this.callers.value?.call?.delivery ?? null
+  /** The call that may be waiting for the caller; null if the caller is no handler. */
+  get ofCaller(): HandlerCall | null {
+    return this.callers.value?.call ?? null
   }
 
   /** The running handler call to which the caller belongs, or null. */

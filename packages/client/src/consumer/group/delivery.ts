@@ -1,4 +1,5 @@
 /** Owns the records of one leased batch while the application works on them. What counts as processed is up to partition-progress.ts. */
+import { Notifier } from '@ottla/base/notifier.ts'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
 import type { SingleRecords } from '../single-records.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -19,6 +20,10 @@ export class Delivery extends Work {
   #abortReason: Error | null = null
   /** Of the running handler calls that have asked for their signal. */
   #controllers: Set<AbortController> | null = null
+  /** Running handler calls that have not called `leave`. */
+  #busyCount = 0
+  #hasLeavingCall = false
+  readonly #blocked = new Notifier()
   hasEnded = false
   /** The rest of the batch comes again after this time, in ms. */
   pauseMs = 0
@@ -48,6 +53,30 @@ export class Delivery extends Work {
 
   get isAborted(): boolean {
     return this.#abortReason !== null
+  }
+
+  /** Only handlers that have called `leave` are left. They may be waiting for it, so it must not wait for them. */
+  get isBlockedByLeave(): boolean {
+    return this.#hasLeavingCall && this.#busyCount === 0
+  }
+
+  async blockedByLeave(): Promise<void> {
+    if (!this.isBlockedByLeave) await this.#blocked.wait()
+  }
+
+  callBegan(): void {
+    this.#busyCount++
+  }
+
+  /** A call has ended, or has called `leave`. */
+  callSettled(): void {
+    this.#busyCount--
+    if (this.isBlockedByLeave) this.#blocked.notifyAll()
+  }
+
+  callLeaves(): void {
+    this.#hasLeavingCall = true
+    if (this.isBlockedByLeave) this.#blocked.notifyAll()
   }
 
   /** The next record, or null at the end and after an interrupt. Throws RecordFormatError or DecompressionError. */

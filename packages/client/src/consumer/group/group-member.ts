@@ -174,12 +174,12 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Leaves the group, after the handlers that run now, except that of the caller. Idempotent. A call within a callback only
+   * Leaves the group, after the handlers that run now, except those that call this. Idempotent. A call within a callback only
    * starts this.
    */
   async leave(): Promise<void> {
-    const own = this.deliveries.ofCaller
-    const awaited = this.#callbacks.isInside ? [] : this.deliveries.handled.filter((one) => one !== own)
+    this.deliveries.ofCaller?.leaves()
+    const awaited = this.#callbacks.isInside ? [] : this.deliveries.handled
     this.#leaving ??= this.#leave(new DisposedError('consumer'), awaited)
     if (!this.#callbacks.isInside) await this.#leaving
   }
@@ -323,14 +323,14 @@ export class GroupMember implements CallHost {
     this.#processing.stop()
     this.fetcher.fail(error)
     await this.fetcher[Symbol.asyncDispose]()
-    if (awaited.length > 0)
-      await this.#bounded(async () => void (await Promise.all(awaited.map(({ owned }) => owned.released()))))
+    const settled = awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()]))
+    if (settled.length > 0) await this.#bounded(async () => void (await Promise.all(settled)))
     await this.#bounded(async (signal) => {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay
     })
     // The program still works on a record. Other members get it too.
-    const late = new Set(awaited.filter(({ hasEnded }) => !hasEnded).map(({ owned }) => owned))
+    const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))
     const isLost = (owned: OwnedPartition): boolean => error instanceof ProcessingTimeoutError || late.has(owned)
     const [lost, revoked] = [going.filter(isLost), going.filter((owned) => !isLost(owned))]
     this.#tell('lost', lost)

@@ -48,6 +48,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
   readonly #nextOffset: number
   #isRunning = true
   #isProcessed = false
+  #isLeaving = false
   #controller: AbortController | null = null
 
   /** `nextOffset` is the end of the call's record or batch. */
@@ -56,6 +57,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     this.#settings = call.settings
     this.#delivery = delivery
     this.#nextOffset = call.nextOffset
+    delivery.callBegan()
   }
 
   get signal(): AbortSignal {
@@ -117,8 +119,16 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     else progress.processedBelow(lease, this.#nextOffset)
   }
 
+  /** The handler has called `leave`. Idempotent. */
+  leaves(): void {
+    if (this.#isRunning && !this.#isLeaving) this.#delivery.callSettled()
+    this.#isLeaving = true
+    this.#delivery.callLeaves()
+  }
+
   /** The handler has returned or thrown. */
   end(): void {
+    if (!this.#isLeaving) this.#delivery.callSettled()
     this.#isRunning = false
     this.#delivery.progressed()
     if (this.#controller !== null) this.#delivery.unwatch(this.#controller)
