@@ -407,3 +407,14 @@ test('forEach of a reader without an end resolves when the reader is closed, and
     /disposed/,
   )
 })
+
+for (const way of ['records', 'batches'] as const) {
+  test(`a loop over the ${way} of a reader without an end ends when its client is closed`, async () => {
+    const { time, read, client } = await world(log)
+    const { consumer } = await read({ from: 'end', until: Number.POSITIVE_INFINITY })
+    const next = consumer[way]().next()
+    await time.run(100)
+    const [{ done }] = await settled(time, Promise.all([next, client[Symbol.asyncDispose]()]), 1000)
+    assert.equal(done, true)
+  })
+}

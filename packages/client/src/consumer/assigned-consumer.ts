@@ -75,7 +75,7 @@ export class AssignedConsumer {
    * reasons as `batches` does. The signal is checked between two records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    for await (const read of this.#untilClosed(this.#reads(options))) {
+    for await (const read of this.#reads(options)) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
           const waiting = handler(record)
@@ -93,7 +93,7 @@ export class AssignedConsumer {
 
   /** As `forEach`, with whole batches. A batch whose handler throws is delivered again as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
-    for await (const batch of this.#untilClosed(this.batches(options))) {
+    for await (const batch of this.batches(options)) {
       try {
         await handler(batch)
       } catch (error) {
@@ -104,8 +104,8 @@ export class AssignedConsumer {
   }
 
   /**
-   * Gives batches, in order for each partition, until every partition has reached its `until`. Rejects with an error
-   * that retries cannot overcome, or with the signal's reason. This is the fastest way to read, because there is no
+   * Gives batches, in order for each partition, until every partition has reached its `until`, or for a reader without an end until
+   * it or its client is closed. Rejects with an error that retries cannot overcome, or with the signal's reason. This is the fastest way to read, because there is no
    * promise for each record. If the loop body throws, the batch counts as read. With `forEachBatch` it would be
    * delivered again.
    */
@@ -127,6 +127,7 @@ export class AssignedConsumer {
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
     assert(!this.#isIterated, 'A consumer has one reader at a time')
     this.#isIterated = true
+    const wasOpen = !this.#disposing.signal.aborted && !this.#clientDisposed.aborted
     try {
       for (;;) {
         const batch = await this.#fetcher.next({ ends: true, ...options })
@@ -139,19 +140,12 @@ export class AssignedConsumer {
         const turn = this.#fetcher.share.next()
         if (turn !== null) await turn
       }
-    } finally {
-      this.#isIterated = false
-    }
-  }
-
-  /** Closing is the regular end of a reader without an end. For one with an end, resolving would claim that it has read everything. */
-  async *#untilClosed<T>(items: AsyncGenerator<T, void, void>): AsyncGenerator<T, void, void> {
-    const wasOpen = !this.#disposing.signal.aborted && !this.#clientDisposed.aborted
-    try {
-      yield* items
     } catch (error) {
+      // Closing is the regular end of a reader without an end. For one with an end, returning would claim that it has read everything.
       const isEndless = this.#fetcher.positions.some(({ untilOffset }) => untilOffset === Number.POSITIVE_INFINITY)
       if (!wasOpen || !isEndless || !(error instanceof DisposedError)) throw error
+    } finally {
+      this.#isIterated = false
     }
   }
 
@@ -191,7 +185,7 @@ export class AssignedConsumer {
     return added.map(({ partition }) => ({ topic, partition, from: 'beginning' }))
   }
 
-  /** Stops fetching. A current reader gets DisposedError, except as `forEach` says. Idempotent. */
+  /** Stops fetching. A current reader ends, with DisposedError if all its partitions have an `until`. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()

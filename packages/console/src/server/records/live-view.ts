@@ -1,8 +1,10 @@
 /** Shows records as they arrive, without an end. If more arrive than people can read, some are left out and counted. */
+
 import { systemClock } from '@ottla/base/time/clock.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { EventLoopShare } from '@ottla/client/consumer/event-loop-share.ts'
+import { DisposedError } from '@ottla/client/errors.ts'
 import type { RecordLine } from '../../api.ts'
 import { filtered, type RecordFilter } from './record-filter.ts'
 import type { RecordReader } from './record-reader.ts'
@@ -40,6 +42,8 @@ export async function* liveLines(client: Client, options: LiveOptions): AsyncGen
   yield { type: 'progress', share: 0, ...counts }
   try {
     yield* arriving(consumer, { ...options, counts, share: new EventLoopShare(client.ports) })
+    // The reader has no end, so its client was closed.
+    throw new DisposedError('client')
   } catch (error) {
     if (signal.aborted) throw error
     const { read, found } = counts
