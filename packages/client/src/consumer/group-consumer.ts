@@ -45,6 +45,8 @@ export class GroupConsumer {
   /** For the next member, if an error ends this one. */
   #joining: GroupMemberOptions
   #member: GroupMember
+  /** Of the latest call of `subscribe`. An earlier one that ends later has no effect. */
+  #wantedTopics: readonly string[] | null = null
   #hasLeft = false
   readonly #share: EventLoopShare
   readonly #batchSize: BatchSize
@@ -195,7 +197,8 @@ export class GroupConsumer {
 
   /**
    * Reads these topics from now on, in place of those from before. The member stays in its group, and goes on with the
-   * partitions that it keeps. Rejects with RangeError if the consumer has joined with a pattern.
+   * partitions that it keeps. Rejects with RangeError if the consumer has joined with a pattern, or if brokers cannot be reached; the
+   * topics then stay as they were.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
     const { client, options, atStart } = this.#joining
@@ -203,11 +206,14 @@ export class GroupConsumer {
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
     if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: give the topics as ['NAME', …]")
-    this.#joining = { ...this.#joining, options: { ...options, topics: [...topics] } }
-    const added = topics.filter((topic) => before?.includes(topic) !== true)
+    const wanted = [...topics]
+    this.#wantedTopics = wanted
+    const added = wanted.filter((topic) => before?.includes(topic) !== true)
+    // A topic counts as subscribed only when its end is known. Otherwise it would be read from its beginning.
     if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
-    // Of calls at the same time, the last one counts.
-    this.#member.subscribe(this.#joining.options.topics ?? [])
+    if (this.#wantedTopics !== wanted) return
+    this.#joining = { ...this.#joining, options: { ...options, topics: wanted } }
+    this.#member.subscribe(wanted)
   }
 
   /** The partitions that are paused. */

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { settled, TOPIC_ID } from '../fake-broker.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
 import { END, nextWorld, places, take } from './group-world.ts'
 
 /** The member has joined, and has no partitions until `assign`. */
@@ -88,4 +89,25 @@ test('forEach resolves when the member has left, and a later call rejects', asyn
     consumer.forEach(() => {}),
     { name: 'DisposedError' },
   )
+})
+
+test('a subscribe that is repeated after a failure begins at the end of the new topic', async () => {
+  const it = await nextWorld()
+  let isReachable = true
+  it.broker.on(Metadata, () => {
+    if (isReachable) return metadataAnswer({ names: ['t'], partitions: 3 })
+    it.broker.hangUp()
+    return null
+  })
+  it.script.assigned = places()
+  const consumer = await it.join({ topics: [], from: 'end' })
+  isReachable = false
+  await assert.rejects(settled(it.time, consumer.subscribe(['t']), 40_000), { name: /Unreachable|Closed/ })
+  isReachable = true
+  await it.time.run(5000)
+  await settled(it.time, consumer.subscribe(['t']), 1000)
+  it.assignedOnce([0], 2)
+  await settled(it.time, consumer.ready(), 5000)
+  assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0, offset: END }])
+  await settled(it.time, consumer.leave(), 1000)
 })
