@@ -105,9 +105,9 @@ export class AssignedConsumer {
 
   /**
    * Gives batches, in order for each partition, until every partition has reached its `until`, or for a reader without an end until
-   * it or its client is closed. Rejects with an error that retries cannot overcome, or with the signal's reason. This is the fastest way to read, because there is no
-   * promise for each record. If the loop body throws, the batch counts as read. With `forEachBatch` it would be
-   * delivered again.
+   * it or its client is closed. Rejects with an error that retries cannot overcome, or with the signal's reason. This is the fastest way
+   * to read, because there is no promise for each record. If the loop body throws, the batch counts as read. With `forEachBatch` it would
+   * be delivered again.
    */
   async *batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     for await (const batch of this.#batches(options)) {
