@@ -38,3 +38,15 @@ for (const isDiskless of [false, true]) {
     assert.deepEqual(await w.read(), numbers(12))
   })
 }
+
+test('after a clean shutdown of all brokers, uploads do not wait for the lease to expire', async () => {
+  await using w = await tieredWorld({ replicas: [1], settings: { 'remote.log.manager.task.interval.ms': '30000' } })
+  const { cluster } = w
+  await w.put(3)
+  await cluster.time.run(31_000)
+  await w.put(2)
+  for (const id of cluster.ids) await cluster.stopBroker(id)
+  for (const id of cluster.ids) await cluster.startBroker(id)
+  await cluster.time.run(5000)
+  assert.deepEqual(await w.objects(), [0, 1, 2, 3])
+})

@@ -14,8 +14,8 @@ import { Bucket } from './bucket.ts'
 const AGE_MS_MAX = 3000
 const ACTION_PAUSE_MS_MAX = 1000
 const POLL_MS = 250
-/** After 3 s without a renewal the original counts as stopped, and the copy as its restore (docs/storage.md). */
-const SILENCE_MS_MAX = 3000 - 3 * POLL_MS
+/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/storage.md). The copy ends before that. */
+const MARGIN_MS = 3 * POLL_MS
 const REQUEST = { timeoutMs: 2000 }
 
 export class ClusterCopy {
@@ -43,8 +43,8 @@ export class ClusterCopy {
     onStarted()
     void this.#use()
     while (!this.#isEnded) {
-      await this.#readLease()
-      if (time.monotonicMs() - this.#lease.sinceMs >= SILENCE_MS_MAX) this.#end()
+      const durationMs = Number(/"durationMs":(\d+)/.exec(await this.#readLease())?.[1] ?? 0)
+      if (time.monotonicMs() - this.#lease.sinceMs >= durationMs - MARGIN_MS) this.#end()
       await time.sleep(POLL_MS)
     }
   }

@@ -6,6 +6,7 @@
  */
 
 import { Gauge } from '@ottla/base/counters.ts'
+import { deferred } from '@ottla/base/deferred.ts'
 import { hasFailed, type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
 import { taskFields } from '../../health/task-health.ts'
@@ -47,6 +48,8 @@ const SWEEP_INTERVAL_MS = 600_000
 /** Parts of uploads that did not end are removed after this time. No upload lasts so long. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
 const LEASE_WARNING_INTERVAL_MS = 600_000
+/** How long a shutdown waits for the release of the lease. */
+const RELEASE_TIMEOUT_MS = 3000
 
 interface Work {
   readonly partition: TieredPartition
@@ -199,6 +202,19 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     }
   }
 
+  /** Resolves within `RELEASE_TIMEOUT_MS`. */
+  async #releaseLease(): Promise<void> {
+    const { timers, logger } = this.#options
+    const late = deferred<void>()
+    const timer = timers.after(RELEASE_TIMEOUT_MS, late.resolve)
+    const releasing = this.#store.lease.release().catch((error: unknown) => {
+      logger.info('Cannot release the lease on the object store: the next start waits until it expires', { error })
+    })
+    this.#track(releasing)
+    await Promise.race([releasing, late.promise])
+    timer.cancel()
+  }
+
   async #runSoon(partition: TieredPartition): Promise<void> {
     // The broker is in the middle of applying an image.
     await Promise.resolve()
@@ -303,7 +319,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true
     this.#timer?.cancel()
-    await this.#shared.finish()
+    await Promise.all([this.#shared.finish(), this.#releaseLease()])
     await this.#store[Symbol.asyncDispose]()
     await this.#shared[Symbol.asyncDispose]()
     await Promise.all(this.#running)

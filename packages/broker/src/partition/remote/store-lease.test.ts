@@ -11,7 +11,7 @@ const KEY = 'leases/c'
 
 function fixture() {
   const [store, time, logger] = [new MemoryObjectStore(), new FakeTime(), new MemoryLogger()]
-  const state = { isFull: false, writes: 0 }
+  const state = { isFull: false, writes: 0, sessions: new Map<number, { incarnation: string; stopping: boolean }>() }
   const put: MemoryObjectStore['put'] = async (...request) => {
     if (state.isFull) throw new ObjectStoreError('No room', 'full')
     state.writes++
@@ -20,7 +20,7 @@ function fixture() {
   /** `registered`: the incarnations in the metadata of this process. */
   const start = (incarnation: string, registered = [incarnation], session = { isLive: () => true }): StoreLease => {
     const brokers = () => new Map(registered.map((one, id) => [id, { incarnation: one }]))
-    const image = () => ({ clusterId: 'c', brokers: brokers() }) as unknown as MetadataImage
+    const image = () => ({ clusterId: 'c', brokers: brokers(), sessions: state.sessions }) as unknown as MetadataImage
     const ports = { store: { get: store.get.bind(store), put }, clock: time, logger }
     return new StoreLease({ ...ports, incarnation, image, session, intervalMs: () => 30_000 })
   }
@@ -49,7 +49,7 @@ test('a member admits a new process of its cluster at once, and one of them rene
   assert.doesNotMatch(String((await store.get(KEY, { position: 0, bytesMax: 1000 })).content), /secret/)
 })
 
-test('after a restart of all brokers, the lease is acquired when it has expired', async () => {
+test('after a crash of all brokers, the lease is acquired when it has expired', async () => {
   const { start, run, logger } = fixture()
   await start('before').assertHeld()
   const restarted = start('after')
@@ -58,6 +58,47 @@ test('after a restart of all brokers, the lease is acquired when it has expired'
   assert.deepEqual(await run(89, [restarted]), [false])
   assert.deepEqual(await run(2, [restarted]), [true])
   assert.ok(logger.lines.every(({ level }) => level === 'info'))
+})
+
+test('the last running member releases the lease, so that a restart does not wait', async () => {
+  const { start, run, state } = fixture()
+  const [first, second] = [start('first', ['first', 'second']), start('second', ['first', 'second'])]
+  assert.deepEqual(await run(1, [first, second]), [true, true])
+  state.sessions.set(1, { incarnation: 'second', stopping: false })
+  await first.release()
+  assert.deepEqual(await run(10, [start('copy')]), [false])
+  await second.release()
+  assert.deepEqual(await run(2, [start('restarted')]), [true])
+})
+
+test('a process with stale metadata does not release the lease of others', async () => {
+  for (const registered of [['new'], ['new', 'old']]) {
+    const { start, run } = fixture()
+    const old = start('old')
+    await old.assertHeld()
+    assert.deepEqual(await run(92, [start('new', registered)]), [true])
+    await old.release()
+    assert.deepEqual(await run(10, [start('copy')]), [false])
+  }
+})
+
+for (const how of ['clean shutdown', 'crash']) {
+  test(`a copy that has seen one write of the original does not take over at its ${how}`, async () => {
+    const { start, run } = fixture()
+    const [original, copy] = [start('original'), start('copy')]
+    await run(how === 'crash' ? 40 : 10, [original, copy])
+    if (how !== 'crash') await original.release()
+    await run(120, [copy])
+    assert.deepEqual(await run(200, [copy, start('restarted')]), [false, true])
+    assert.throws(() => copy.assertNotInUse(), LeaseError)
+  })
+}
+
+test('a process that has seen a late write of its predecessor acquires the lease after the longer wait', async () => {
+  const { start, run } = fixture()
+  const [before, after] = [start('before'), start('after')]
+  await run(31, [before, after])
+  assert.deepEqual([await run(350, [after]), await run(20, [after])], [[false], [true]])
 })
 
 test('a copy never acquires the lease, also when the original stops later', async () => {

@@ -7,7 +7,9 @@
  *
  * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a copy.
  * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
- * - A process that was never a member, and has seen the lease renewed without it, belongs to a copy. It never acquires the lease.
+ * - The last running member releases it at its shutdown, by writing a short `durationMs`.
+ * - A process that has seen it written without it may belong to a copy, and waits longer. So a restarted original acquires it first.
+ * - A process that was never a member, and has seen this three times, belongs to a copy. It never acquires the lease.
  */
 
 import { createHash } from 'node:crypto'
@@ -28,6 +30,10 @@ const RENEWAL_MS_MAX = 30_000
 const RENEWALS_PER_DURATION = 3
 /** One or two may come from members of this cluster whose metadata did not have this process yet. */
 const RENEWALS_OF_ANOTHER_CLUSTER = 3
+/** How long a process waits that has seen the lease written without it. */
+const RENEWALS_FOR_A_RESTART = 12
+/** The duration of a released lease. */
+const RELEASED_MS = 1000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
 const AWAITED = 'This broker waits for the lease on "object.store", which an earlier process holds'
@@ -40,7 +46,7 @@ export interface StoreLeaseOptions extends WithProbes {
   readonly clock: Clock
   readonly logger: Logger
   readonly incarnation: Uuid
-  readonly image: () => Pick<MetadataImage, 'clusterId' | 'brokers'>
+  readonly image: () => Pick<MetadataImage, 'clusterId' | 'brokers' | 'sessions'>
   /** Without a session the image may be stale, so the lease is not written. */
   readonly session: { readonly isLive: () => boolean }
   /** `remote.log.manager.task.interval.ms` */
@@ -102,6 +108,25 @@ export class StoreLease {
     if (isDue && this.#refreshing === null) await this.#refresh()
   }
 
+  /** At shutdown, after the last `refreshIfDue`. Does nothing while another member may be running. Rejects with ObjectStoreError. */
+  async release(): Promise<void> {
+    const { image, incarnation } = this.#options
+    await this.#refreshing?.catch(() => undefined)
+    if (!this.isHeld) return
+    if (
+      image()
+        .sessions.values()
+        .some((one) => !one.stopping && one.incarnation !== incarnation)
+    )
+      return
+    const lease = await this.#read()
+    const registered = this.#registered()
+    // An unknown member shows that the image is stale.
+    if (lease?.members.includes(this.#processId) && lease.members.every((id) => registered.includes(id))) {
+      await this.#write(lease, RELEASED_MS)
+    }
+  }
+
   get #renewalMs(): number {
     return Math.min(RENEWAL_MS_MAX, Math.max(RENEWAL_MS_MIN, this.#options.intervalMs()))
   }
@@ -134,7 +159,7 @@ export class StoreLease {
     this.#observe(lease)
     if (!session.isLive() || !this.#shouldWrite(lease, unchangedMs)) return
     try {
-      this.#observe(await this.#write(lease))
+      this.#observe(await this.#write(lease, RENEWALS_PER_DURATION * this.#renewalMs))
     } catch (error) {
       if (hasFailed(error, 'precondition-failed')) return this.#observe(await this.#read())
       // Only deletions make room.
@@ -147,7 +172,11 @@ export class StoreLease {
   #shouldWrite(lease: Lease | null, unchangedMs: number | null): boolean {
     if (this.isHeld) return unchangedMs !== null || lease === null || this.#lacksMembers(lease)
     if (this.#state === 'in use' && !this.#wasHeld) return false
-    return lease === null || (unchangedMs !== null && unchangedMs >= lease.durationMs)
+    return lease === null || (unchangedMs !== null && unchangedMs >= this.#waitMs(lease))
+  }
+
+  #waitMs({ durationMs }: Lease): number {
+    return Math.max(durationMs, this.#renewalsByOthers > 0 ? RENEWALS_FOR_A_RESTART * this.#renewalMs : 0)
   }
 
   #observe(lease: Lease | null): void {
@@ -173,7 +202,7 @@ export class StoreLease {
         logger.info('Acquired the lease on the object store', { ...taskFields('object-store-lease'), ...fields })
     } else if (state === 'waiting') {
       const message = 'Uploads and deletions wait until this broker has the lease on the object store'
-      logger.info(message, { ...fields, waitMsMax: this.#seen!.durationMs })
+      logger.info(message, { ...fields, waitMsMax: this.#waitMs(this.#seen!) })
     } else {
       probes?.reach('remote.lease-in-use')
       logger.error(
@@ -193,9 +222,8 @@ export class StoreLease {
     }
   }
 
-  async #write(before: Lease | null): Promise<Lease> {
+  async #write(before: Lease | null, durationMs: number): Promise<Lease> {
     const members = [...new Set([this.#processId, ...this.#registered()])]
-    const durationMs = RENEWALS_PER_DURATION * this.#renewalMs
     const write = `${this.#processId}.${++this.#writes}`
     const content = bytesSource(Buffer.from(JSON.stringify({ version: VERSION, write, durationMs, members })))
     const condition = before === null ? { onlyIfAbsent: true } : { ifMatch: before.version }
