@@ -33,6 +33,7 @@ export async function connect(address: BrokerAddress, clientId = 'interop'): Pro
     clock: systemClock,
     timers: systemTimers,
     network: new NodeNetwork(),
+    connectTimeoutMs: 60_000,
     requestTimeoutMs: 60_000,
   })
 }

@@ -15,6 +15,8 @@ export interface KeptDifference {
   /** The values of Kafka and of Ottla. Default: any values. */
   readonly kafka?: readonly unknown[]
   readonly ottla?: readonly unknown[]
+  /** It depends on when a background task runs, so it need not occur. */
+  readonly isOptional?: boolean
 }
 
 const ABSENT = '<absent>'
@@ -309,6 +311,15 @@ const ONE_BY_ONE: readonly KeptDifference[] = [
     path: /^step 6: .*(offset|leaderEpoch)$/,
     kafka: [-1],
     ottla: [0],
+  },
+  {
+    reason: 'Tiered storage',
+    api: 'ListOffsets',
+    scenario: /^a tiered topic$/,
+    path: /leaderEpoch$/,
+    kafka: [0],
+    ottla: [1000],
+    isOptional: true,
   },
   {
     reason: 'The newest record of an empty log',

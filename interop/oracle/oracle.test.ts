@@ -123,7 +123,7 @@ describe('what is known about the oracle', () => {
 
   test('each kept difference still occurs', () => {
     assert.deepEqual(
-      KEPT_DIFFERENCES.filter((kept) => !met.has(kept)),
+      KEPT_DIFFERENCES.filter((kept) => !met.has(kept) && kept.isOptional !== true),
       [],
     )
   })
