@@ -3,12 +3,29 @@ import { ValueError, wrongType } from './value-error.ts'
 
 export type Properties = Readonly<Record<string, unknown>>
 
-/** Whether the content of a value is in its properties. That of a Map, Set, Date, Error or promise is not, and would be lost. */
+/** Their content is not in their properties, even if they have some. */
+const CONTAINERS = new Set(['Array', 'Map', 'Set', 'Date', 'Error', 'String'])
+
+/** The name of a built-in class, or a `Symbol.toStringTag`. `Object` for other objects. Unlike `instanceof`, it works across realms. */
+export function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1)
+}
+
+/** Whether the content of a value is in its properties. That of a Map, URL, iterator or promise is not, and would be lost. */
 export function hasProperties(value: unknown): value is Properties {
   if (typeof value !== 'object' || value === null) return false
   if (Object.getPrototypeOf(value) === Object.prototype) return true
-  const isOrdinary = Object.prototype.toString.call(value) === '[object Object]'
-  return isOrdinary && !(Symbol.iterator in value) && typeof (value as Properties)['then'] !== 'function'
+  const tag = tagOf(value)
+  if (CONTAINERS.has(tag) || ArrayBuffer.isView(value) || typeof (value as Properties)['then'] === 'function')
+    return false
+  // A class of the application may have a tag or an iterator, too.
+  return (tag === 'Object' && !(Symbol.iterator in value)) || Object.keys(value).length > 0
+}
+
+/** False for an object literal of any realm, and for an object without a prototype. */
+export function isInstance(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null
 }
 
 /** UTF-8 cannot encode half of a surrogate pair, which `slice` leaves when it cuts an emoji. */

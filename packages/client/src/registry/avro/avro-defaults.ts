@@ -60,7 +60,8 @@ function writeParts(to: ByteWriter, type: AvroType, value: unknown): boolean {
   }
   if (typeof value !== 'object' || value === null) return false
   if (type.kind === 'array') return Array.isArray(value) && writeItems(to, value, (item) => write(to, type.items, item))
-  if (Array.isArray(value)) return false
+  // Schemas in use have `[]` for an empty map.
+  if (Array.isArray(value) && value.length > 0) return false
   if (type.kind === 'map') {
     return writeItems(to, Object.entries(value), ([name, item]) => {
       to.text(name)

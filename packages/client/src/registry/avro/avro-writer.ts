@@ -7,7 +7,7 @@ import { msOfDate } from '@ottla/base/time/iso-time.ts'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
-import { float32, hasProperties, type Properties, utf8Text } from '../exact-values.ts'
+import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
 import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
@@ -70,7 +70,7 @@ class Compiler {
     const fields = type.fields.map((field) => ({ name: field.name, write: this.#field(field) }))
     const names = new Set(fields.map(({ name }) => name))
     entry.write = (to, value) => {
-      if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
+      if (!isRecord(type, value)) throw wrongType(`an object (${type.name})`, value)
       for (const name in value) if (!names.has(name) && value[name] !== undefined) throw unknownField(name, type)
       for (const { name, write } of fields) {
         try {
@@ -83,12 +83,19 @@ class Compiler {
     return entry.write
   }
 
-  /** A field that is missing has its default. Without one it is null, if the schema allows that. */
+  /**
+   * A field that is missing has its default. Without one it is null, if the schema allows that. A default that does not fit its type is an
+   * error only when it is used.
+   */
   #field(field: AvroField): Write {
     const write = this.write(field.type)
     if (field.default === undefined) return write
-    const bytes = defaultBytes(field)
-    return (to, value) => (value === undefined ? to.bytes(bytes) : write(to, value))
+    let bytes: Buffer | undefined
+    return (to, value) => {
+      if (value !== undefined) return write(to, value)
+      bytes ??= defaultBytes(field)
+      to.bytes(bytes)
+    }
   }
 
   #list(items: AvroType): Write {
@@ -146,21 +153,22 @@ class Compiler {
 /** Returns the index of the branch for a value, or −1. A branch that returns the value unchanged goes before one that converts it. */
 function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
   const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
-  const isConverting = (branch: AvroType): boolean => 'logical' in branch && branch.logical !== null
   const hasChoice = branches.filter(({ kind }) => kind !== 'null').length > 1
   const unchanged = tests.map(({ branch, index, fits }) => {
-    if (!hasChoice || !isConverting(branch)) return { branch, index, fits }
-    const comesBack = roundTripTest(branch, writers[index]!)
-    return { branch, index, fits: (value: unknown) => fits(value) && comesBack(value) }
+    const comesBack = hasChoice ? roundTripTest(branch, writers[index]!) : null
+    return { branch, index, fits: comesBack === null ? fits : (value: unknown) => fits(value) && comesBack(value) }
   })
-  // A double keeps all digits of a number, a float does not.
-  const order = unchanged.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
-  order.push(...tests.filter(({ branch }) => hasChoice && isConverting(branch)))
+  // A double or a decimal keeps all digits of a number, a float does not.
+  const order = [unchanged, tests].flatMap((some) => {
+    return some.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
+  })
   return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
 }
 
-/** For a logical type, and values that fit it. Its values are texts or Dates. */
-function roundTripTest(type: AvroType, write: Write): (value: unknown) => boolean {
+/** For values that fit the type. Null if the type converts none. The values of a logical type are texts or Dates. */
+function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
+  if (type.kind === 'float') return (value) => Math.fround(value as number) === value
+  if (!('logical' in type) || type.logical === null) return null
   const read = avroReader(plainValues('bigint'), type)
   const to = new ByteWriter()
   return (value) => {
@@ -173,6 +181,11 @@ function roundTripTest(type: AvroType, write: Write): (value: unknown) => boolea
       return false
     }
   }
+}
+
+/** Fields are read by name, so an Error keeps its content in a record that has a `message`. */
+function isRecord({ fields }: RecordType, value: unknown): value is Properties {
+  return hasProperties(value) || (tagOf(value) === 'Error' && fields.some(({ name }) => name === 'message'))
 }
 
 function fullName(type: AvroType): string | null {
@@ -200,6 +213,7 @@ function testOf(type: AvroType): (value: unknown) => boolean {
     case 'array':
       return Array.isArray
     case 'record':
+      return (value) => isRecord(type, value)
     case 'map':
       return hasProperties
     case 'enum':

@@ -317,3 +317,35 @@ test('a value that the wanted type cannot hold is not read', () => {
   const [micros, infinity] = [logical('long', 'timestamp-micros'), String(2n ** 63n - 1n)]
   assert.equal(moved(infinity, micros, micros), infinity)
 })
+
+test('an instance of any class is written if the record has its content', () => {
+  class Basket {
+    items = [1]
+    get [Symbol.toStringTag](): string {
+      return 'Basket'
+    }
+    [Symbol.iterator](): Iterator<number> {
+      return this.items.values()
+    }
+  }
+  const basket = record([{ name: 'items', type: { type: 'array', items: 'int' } }])
+  assert.deepEqual(moved(new Basket(), basket, basket), { items: [1] })
+  const failure = (name: string) => ['null', record([{ name, type: ['null', 'string'] }])]
+  assert.deepEqual(moved(new Error('x'), failure('message'), failure('message')), { message: 'x' })
+  assert.throws(() => encode(failure('reason'), new Error('x')), /type Error/)
+  assert.throws(() => encode(failure('reason'), new URLSearchParams('reason=x')), /type URLSearchParams/)
+})
+
+test('a default that does not fit is no error while it is not used, and a map may have the default []', () => {
+  const schema = record([
+    // Long.MAX_VALUE, as it is in a schema that JSON.parse has read.
+    { name: 'until', type: 'long', default: 2 ** 63 },
+    { name: 'tags', type: { type: 'map', values: 'int' }, default: [] },
+  ])
+  assert.deepEqual(moved({ until: 1 }, schema, schema), { until: 1, tags: {} })
+})
+
+test('a number that a float would round takes the decimal of a union', () => {
+  const schema = ['float', decimal(2)]
+  assert.deepEqual([moved(1234567.89, schema, schema), moved(0.5, schema, schema)], ['1234567.89', 0.5])
+})

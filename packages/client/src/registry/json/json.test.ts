@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time/iso-time.ts'
 import { ByteReader } from '../byte-reader.ts'
 import type { RegisteredSchema } from '../registered-schema.ts'
+import { snapshot } from '../snapshot.ts'
 import { JsonKind } from './json-kind.ts'
 
 function moved(schema: object | boolean, value: unknown): unknown {
@@ -67,4 +68,23 @@ test('a number is read with all its digits, or not at all', () => {
   for (const literal of [...exact, String(2 ** 60), String(0.1 + 0.2), '5e-324', '"9007199254740993"']) {
     assert.deepEqual(read({}, `[${literal}]`), [JSON.parse(literal)])
   }
+})
+
+test('a double is read however a library has printed it', () => {
+  // By printf with %.17g, and by RapidJSON.
+  for (const literal of ['495.43508911132812', '593.7905623201446']) {
+    assert.deepEqual(read({}, `[${literal}]`), [Number(literal)])
+  }
+  assert.throws(() => read({}, '1.2345e-323'), /does not fit/)
+})
+
+test('what JSON.stringify keeps is written, also from a snapshot', () => {
+  class Order {
+    id = Object('a')
+    secret = { toJSON: () => undefined }
+    describe = (): string => this.id
+  }
+  assert.deepEqual(moved({}, new Order()), { id: 'a' })
+  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }
+  assert.deepEqual(moved({}, snapshot({ id: rawJSON('12') })), { id: 12 })
 })

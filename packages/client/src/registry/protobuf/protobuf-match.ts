@@ -79,7 +79,8 @@ function compare(before: Values, after: Values, path: string): void {
     for (const field of before.message.fieldsArray) {
       const other = after.message.fieldsById[field.id]
       if (other === undefined) continue
-      const [written, read] = [valuesOf(field, from as Properties), valuesOf(other, to as Properties)]
+      const asMap = keyTypeOf(field) !== null || keyTypeOf(other) !== null
+      const [written, read] = [valuesOf(field, from as Properties, asMap), valuesOf(other, to as Properties, asMap)]
       for (const [part, values] of written.entries()) compare(values, read[part] ?? NO_VALUES, `${path}.${other.name}`)
     }
   }
@@ -87,22 +88,29 @@ function compare(before: Values, after: Values, path: string): void {
 
 const NO_VALUES: Values = { type: '', message: null, items: [] }
 
-/** The values of a field. For a map also its keys, both in the order of the keys. */
-function valuesOf(field: Field, message: Properties): Values[] {
-  const { type, resolvedType } = valueField(field)
-  const form = { type, message: resolvedType instanceof protobuf.Type ? resolvedType : null }
+/** The values of a field. For a map also its keys, both in the order of the keys. With `asMap`, a list of entries counts as a map. */
+function valuesOf(field: Field, message: Properties, asMap: boolean): Values[] {
   const value = Object.hasOwn(message, field.name) ? message[field.name] : undefined
-  const keyType = keyTypeOf(field)
-  if (keyType === null)
-    return [{ ...form, items: value === undefined ? [] : field.repeated ? (value as unknown[]) : [value] }]
-  const entries = field.map
-    ? Object.entries(value ?? {}).map(([key, item]) => [keyText(keyType, key), item] as const)
-    : ((value ?? []) as Properties[]).map((entry) => [String(entry['key']), entry['value'] ?? undefined] as const)
-  const sorted = [...new Map(entries)].toSorted(([a], [b]) => (a < b ? -1 : 1))
-  return [
-    { ...form, items: sorted.map(([, item]) => item) },
-    { type: keyType, message: null, items: sorted.map(([key]) => key) },
-  ]
+  if (field instanceof protobuf.MapField) {
+    const entries = Object.entries(value ?? {}).map(([key, item]) => [keyText(field.keyType, key), item] as const)
+    return mapValues(field.keyType, field, entries)
+  }
+  const items = value === undefined ? [] : field.repeated ? (value as unknown[]) : [value]
+  const { 1: key, 2: item } = field.resolvedType instanceof protobuf.Type ? field.resolvedType.fieldsById : {}
+  if (!asMap || !field.repeated || key === undefined || item === undefined) return [fieldValues(field, items)]
+  const entries = (items as Properties[]).map((one) => [String(one[key.name]), one[item.name] ?? undefined] as const)
+  // A map keeps the last entry of a key, a list keeps all.
+  return mapValues(key.type, item, isMapEntry(field) ? [...new Map(entries)] : entries)
+}
+
+function mapValues(keyType: string, value: Field, entries: readonly (readonly [string, unknown])[]): Values[] {
+  const sorted = entries.toSorted(([a], [b]) => (a < b ? -1 : 1))
+  const [keys, items] = [sorted.map(([key]) => key), sorted.map(([, item]) => item)]
+  return [fieldValues(value, items), { type: keyType, message: null, items: keys }]
+}
+
+function fieldValues({ type, resolvedType }: Field, items: readonly unknown[]): Values {
+  return { type, message: resolvedType instanceof protobuf.Type ? resolvedType : null, items }
 }
 
 /** The same text for equal values of different types. A missing value equals zero and the empty text. */

@@ -2,7 +2,7 @@
 import { nearest } from '@ottla/base/nearest.ts'
 import { msOfDate } from '@ottla/base/time/iso-time.ts'
 import protobuf, { type Field } from 'protobufjs'
-import { float32, hasProperties, type Properties, utf8Text } from '../exact-values.ts'
+import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { fieldName, isMapEntry } from './protobuf-reader.ts'
@@ -38,15 +38,21 @@ function message(type: protobuf.Type, value: unknown, depth: number): Properties
   return stored
 }
 
-/** The fields that an instance of a class has as getters, with their values. */
+/** The fields that an instance of a class has only as getters, with their values. */
 function gettersOf(type: protobuf.Type, value: Properties): (readonly [string, unknown])[] {
-  const found = new Set<string>()
-  for (let of = Object.getPrototypeOf(value); of !== null && of !== Object.prototype; of = Object.getPrototypeOf(of)) {
-    for (const name of type.fieldsArray.flatMap((field) => [field.name, fieldName(field, 'camel')])) {
-      if (Object.getOwnPropertyDescriptor(of, name)?.get !== undefined && !Object.hasOwn(value, name)) found.add(name)
-    }
-  }
-  return Array.from(found, (name) => [name, value[name]])
+  if (!isInstance(value)) return []
+  return type.fieldsArray.flatMap((field) => {
+    const names = [field.name, fieldName(field, 'camel')]
+    const name = names.some((one) => Object.hasOwn(value, one)) ? undefined : names.find((one) => hasGetter(value, one))
+    return name === undefined ? [] : [[name, value[name]] as const]
+  })
+}
+
+function hasGetter(value: object | null, name: string): boolean {
+  if (value === null) return false
+  return (
+    Object.getOwnPropertyDescriptor(value, name)?.get !== undefined || hasGetter(Object.getPrototypeOf(value), name)
+  )
 }
 
 function fieldOf(type: protobuf.Type, name: string): Field {

@@ -167,3 +167,24 @@ test('well-known files need no reference, in any combination', () => {
   assert.deepEqual(moved(value, { text }), value)
   for (const file of files) assert.deepEqual(moved({}, { text: schemaWith([file], 'message A {}') }), {})
 })
+
+test('a map and a list of its entries are compatible, unless a key repeats', () => {
+  const [map, list] = ['map<string, int32> v = 1;', 'message E { string k = 1; int32 n = 2; } repeated E v = 1;']
+  const entries = [
+    { k: 'b', n: 1 },
+    { k: 'a', n: 0 },
+  ]
+  assert.deepEqual(resolved({ v: { b: 1, a: 0 } }, [map, list]), { v: entries })
+  assert.deepEqual(resolved({ v: entries }, [list, map]), { v: { b: 1, a: 0 } })
+  assert.throws(() => resolved({ v: [...entries, ...entries] }, [list, map]), /would change/)
+})
+
+test('a getter may be an alias of a property', () => {
+  class Order {
+    big_number = 5
+    get bigNumber(): number {
+      return this.big_number
+    }
+  }
+  assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
+})
