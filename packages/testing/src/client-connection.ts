@@ -25,9 +25,9 @@ export interface ClientConnectionOptions {
 
 /** A request whose response the client has not got yet. */
 interface Exchange {
-  readonly effect: Effect | null
-  /** Null until it may be sent. */
+  effect: Effect | null
   response: readonly Buffer[] | null
+  /** Set while the response is delayed. */
   delay: Timer | null
 }
 
@@ -46,6 +46,8 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   /** Those of `#exchanges` to which the broker has yet to respond. */
   readonly #atBroker: Exchange[] = []
   #isCut = false
+  /** What the client has sent since `hold`. Null while requests pass. */
+  #held: Buffer[] | null = null
 
   constructor(socket: Connection, options: ClientConnectionOptions) {
     this.#socket = socket
@@ -57,6 +59,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
       onData: (bytes) => this.#received(bytes),
       onClose: (error) => {
         for (const { delay } of this.#exchanges.splice(0)) delay?.cancel()
+        this.#held = null
         options.onClose()
         this.handlers.onClose(error)
       },
@@ -66,8 +69,9 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   write(parts: readonly Uint8Array[], written?: () => void): void {
     for (const response of parts.flatMap((part) => this.#responses.push(part))) {
       const exchange = this.#atBroker.shift()!
-      if (exchange.effect?.type !== 'delay') this.#respond(exchange, [response])
-      else exchange.delay = systemTimers.after(exchange.effect.delayMs, () => this.#respond(exchange, [response]))
+      const { effect } = exchange
+      if (effect?.type === 'delay') exchange.delay = systemTimers.after(effect.delayMs, () => this.#endDelay(exchange))
+      this.#respond(exchange, [response])
     }
     if (written !== undefined) systemTimers.soon(written)
   }
@@ -101,7 +105,21 @@ export class ClientConnection implements Connection, ConnectionIdentity {
     this.destroy()
   }
 
+  /** Requests wait until `release`. */
+  hold(): void {
+    this.#held ??= []
+  }
+
+  /** Forwards the requests that have waited, and ends the delays of responses. */
+  release(): void {
+    for (const exchange of this.#exchanges.filter(({ effect }) => effect?.type === 'delay')) this.#endDelay(exchange)
+    const held = this.#held ?? []
+    this.#held = null
+    for (const bytes of held) this.#received(bytes)
+  }
+
   #received(bytes: Buffer): void {
+    if (this.#held !== null) return void this.#held.push(Buffer.from(bytes))
     try {
       for (const request of this.#requests.push(bytes)) if (!this.#isCut) this.#forward(request)
     } catch (error) {
@@ -131,9 +149,20 @@ export class ClientConnection implements Connection, ConnectionIdentity {
     this.handlers.onData(request)
   }
 
+  #endDelay(exchange: Exchange): void {
+    exchange.delay?.cancel()
+    exchange.delay = null
+    exchange.effect = null
+    this.#flush()
+  }
+
   #respond(exchange: Exchange, response: readonly Buffer[]): void {
     exchange.response = response
-    while (!this.#isCut && this.#exchanges[0]?.response != null) {
+    this.#flush()
+  }
+
+  #flush(): void {
+    while (!this.#isCut && this.#exchanges[0]?.response != null && this.#exchanges[0].delay === null) {
       const next = this.#exchanges.shift()!
       if (next.effect?.type === 'drop') this.destroy()
       else this.#socket.write(next.response!)

@@ -14,13 +14,17 @@ export async function createAll(client: Client, topics: readonly NewTopic[]): Pr
   if (topics.length > 0) throwFirst(await createTopics(client, topics))
 }
 
-export async function readAll(client: Client, topic: string, isolation: Isolation): Promise<ConsumerRecord[]> {
-  // A producer's commit returns before the markers are written.
+/** A producer's commit returns before the markers are written. */
+export async function markersWritten(client: Client): Promise<void> {
   const ending = async (): Promise<string[]> => {
     const found = await listTransactions(client, { states: ['PrepareCommit', 'PrepareAbort'] })
     return found.map(({ transactionalId, state }) => `"${transactionalId}" is in state ${state}`)
   }
   await poll(ending, { goal: 'transactions to end' })
+}
+
+export async function readAll(client: Client, topic: string, isolation: Isolation): Promise<ConsumerRecord[]> {
+  await markersWritten(client)
   const described = await describeTopics(client, [topic])
   throwFirst(described)
   const assignments = described[0]!.partitions.map(({ partition }) => {

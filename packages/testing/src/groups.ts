@@ -9,6 +9,7 @@ import { Coordinator } from '@ottla/client/coordinator.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { poll } from './poll.ts'
+import { subscribedTopics } from './subscriptions.ts'
 
 /** The member epoch of a heartbeat that leaves a share group. */
 const LEAVE_EPOCH = -1
@@ -45,24 +46,41 @@ async function progressOfAll(client: Client, groupIds: readonly string[]): Promi
   }
 }
 
-async function progressOf(client: Client, { groupId, error, state, members }: GroupDescription): Promise<Progress> {
+async function progressOf(client: Client, group: GroupDescription): Promise<Progress> {
+  const { groupId, error, state, type, members } = group
   const blocked = (reason: string): Progress => ({ obstacles: [reason], endOffsets: [] })
   if (error !== null) return blocked(error.message)
   if (state !== 'Stable' && state !== 'Empty') return blocked(`group "${groupId}" is in state ${state}`)
   const committed = await listGroupOffsets(client, groupId)
   const consumed = members.length > 0 ? members.flatMap(({ assignment }) => assignment) : committed
   if (consumed.length === 0) return blocked(`group "${groupId}" has no partitions`)
-  const topics = await describeTopics(client, [...new Set(consumed.map(({ topic }) => topic))].toSorted())
-  const queries = topics.flatMap(({ name: topic, partitions }) => {
-    return partitions.map(({ partition }) => ({ topic, partition, at: 'end' }) as const)
+  // A topic that was just created is not assigned yet.
+  const names = new Set([...consumed.map(({ topic }) => topic), ...(await subscribedTopics(client, group))])
+  const queries = (await describeTopics(client, [...names].toSorted())).flatMap(({ name: topic, partitions }) => {
+    return partitions.map(({ partition, leader }) => ({ topic, partition, leader, at: 'end' }) as const)
   })
-  const ends = await listOffsets(client, queries, { isolation: 'read_committed' })
+  const offline = queries.find(({ leader }) => leader < 0)
+  if (offline !== undefined) return blocked(`"${offline.topic}-${offline.partition}" has no leader`)
+  // In this order, a last stable offset below the end means an open transaction.
+  const ends = await listOffsets(client, queries, { isolation: 'read_uncommitted' })
+  const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
   const obstacles: string[] = []
-  for (const { topic, partition, offset: end } of ends) {
+  for (const [index, { topic, partition, offset: end }] of ends.entries()) {
+    const name = `"${topic}-${partition}"`
     const offset = committed.find((row) => row.topic === topic && row.partition === partition)?.offset ?? null
-    if (!(await hasRecords(client, { topic, partition, start: offset ?? 0, end }))) continue
-    const position = offset === null ? 'no offset' : `offset ${offset}`
-    obstacles.push(`group "${groupId}" has committed ${position} in "${topic}-${partition}", which ends at ${end}`)
+    const start = offset ?? 0
+    if (type === 'share' && members.length > 0 && offset === null) {
+      obstacles.push(`group "${groupId}" has no start offset in ${name}`)
+    } else if (start > end) {
+      obstacles.push(
+        `group "${groupId}" has committed offset ${start} in ${name}, beyond its end: is it from before a reset?`,
+      )
+    } else if (start < end && stable[index]!.offset < end) {
+      obstacles.push(`${name} has an open transaction at offset ${stable[index]!.offset}`)
+    } else if (await hasRecords(client, { topic, partition, start, end })) {
+      const position = offset === null ? 'no offset' : `offset ${offset}`
+      obstacles.push(`group "${groupId}" has committed ${position} in ${name}, which ends at ${end}`)
+    }
   }
   return { obstacles, endOffsets: ends.map(({ offset }) => offset) }
 }

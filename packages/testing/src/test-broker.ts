@@ -34,6 +34,7 @@ export class TestBroker implements AsyncDisposable {
   #listening!: Listening
   /** Set while the broker listens for clients. */
   #accept: ListenOptions['accept'] | null = null
+  #isHolding = false
   #running: Promise<Broker> | null = null
   #stopped: Promise<unknown> = Promise.resolve()
 
@@ -81,6 +82,17 @@ export class TestBroker implements AsyncDisposable {
     for (const connection of this.#connections) if (matches(filter, connection)) connection.destroy()
   }
 
+  /** Requests of clients wait until the result is disposed. Delayed responses are sent then, too. */
+  holdClients(): Disposable {
+    this.#isHolding = true
+    for (const connection of this.#connections) connection.hold()
+    const release = (): void => {
+      this.#isHolding = false
+      for (const connection of this.#connections) connection.release()
+    }
+    return { [Symbol.dispose]: release }
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.cutConnections({})
     try {
@@ -126,6 +138,7 @@ export class TestBroker implements AsyncDisposable {
       onClose: () => this.#connections.delete(connection),
     })
     this.#connections.add(connection)
+    if (this.#isHolding) connection.hold()
     if (this.#accept === null) connection.destroy()
     else this.#accept(connection)
   }

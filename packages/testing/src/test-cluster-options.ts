@@ -34,6 +34,9 @@ export function settingsFor(options: TestClusterOptions): Readonly<Record<string
     'offsets.topic.num.partitions': '3',
     'transaction.state.log.num.partitions': '3',
     'share.coordinator.state.topic.num.partitions': '3',
+    // As for other topics. With 2, transactions and share groups would stall when one of two brokers is stopped.
+    'transaction.state.log.min.isr': '1',
+    'share.coordinator.state.topic.min.isr': '1',
     'group.initial.rebalance.delay.ms': '0',
     'group.streams.initial.rebalance.delay.ms': '0',
     ...groupSettings('consumer'),
@@ -56,6 +59,9 @@ function groupSettings(type: string): Record<string, string> {
 
 /** Throws TypeError. A misspelled option would let a test pass without its fault. */
 export function checkNames(of: string, options: object, names: readonly string[]): void {
+  if (typeof options !== 'object' || options === null) {
+    throw new TypeError(`${of} takes an object with the options ${names.join(', ')}, not ${String(options)}`)
+  }
   const unknown = Object.keys(options).find((name) => !names.includes(name))
   if (unknown === undefined) return
   const meant = nearest(unknown, names)

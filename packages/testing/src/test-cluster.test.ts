@@ -10,7 +10,6 @@ import { everyApi } from '@ottla/protocol/testing/every-api.ts'
 import kafkajs from 'kafkajs'
 import { API_KEYS } from './api-keys.ts'
 import { TestCluster } from './index.ts'
-import { poll } from './poll.ts'
 
 const HOUR_MS = 3_600_000
 const GROUP = { group: 'billing', topics: ['orders'], from: 'beginning', autoCommit: { everyMs: 10 } } as const
@@ -176,6 +175,16 @@ test('advancing the clock applies retention, and nothing else does', async () =>
   assert.deepEqual(await values(cluster), [])
 })
 
+test('advancing the clock applies retention to a transaction that has just committed', async () => {
+  const expiring = [{ name: 'orders', configs: { 'retention.ms': '60000' } }]
+  await using cluster = await TestCluster.start({ brokers: 2, topics: expiring })
+  await using kafka = clientOf(cluster)
+  const producer = await kafka.producer({ transactionalId: 'shop' })
+  await producer.transaction(async (transaction) => void (await transaction.send('orders', { value: 'a' })))
+  await cluster.advanceClock(HOUR_MS)
+  assert.deepEqual(await values(cluster), [])
+})
+
 test('advancing the clock expires the session of a member without heartbeats', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
@@ -197,13 +206,10 @@ test('advancing the clock delivers a delayed record to a share group', async () 
   await using kafka = clientOf(cluster)
   const seen = handled(await kafka.shareConsumer({ group: 'mails', topics: ['orders'] }))
   const producer = await kafka.producer()
-  // A share group starts at the end of a partition when it first fetches.
-  const probe = async (): Promise<string[]> => {
-    await producer.send('orders', { value: 'now' })
-    return seen.length > 0 ? [] : ['none has arrived']
-  }
-  await poll(probe, { goal: 'a record' })
   await cluster.caughtUp('mails')
+  await producer.send('orders', { value: 'now' })
+  await cluster.caughtUp('mails')
+  assert.deepEqual(seen, ['now'])
   await cluster.rebalance('mails')
   const headers = [{ key: 'ottla-deliver-at', value: String(systemClock.wallMs() + HOUR_MS) }]
   await producer.send('orders', { value: 'later', headers })
@@ -244,6 +250,77 @@ test('a reset leaves nothing of a test, and clients that stay connected work in 
   assert.deepEqual([await values(cluster), seen], [['c'], ['a', 'b', 'c']])
 })
 
+test('a reset is not disturbed by a client that creates topics automatically', async () => {
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 2 }] })
+  const admin = new kafkajs.Kafka({ brokers: [cluster.bootstrap], logLevel: kafkajs.logLevel.NOTHING }).admin()
+  await admin.connect()
+  let isReset = false
+  const reset = cluster.reset().finally(() => (isReset = true))
+  const ask = async (): Promise<void> => {
+    while (!isReset) await admin.fetchTopicMetadata({ topics: ['orders'] })
+  }
+  await Promise.all([reset, ask()]).finally(() => admin.disconnect())
+})
+
+test('a group has not caught up with an offset beyond the end, as a consumer from before a reset commits it', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  await (await kafka.producer()).send('orders', { value: 'a' })
+  await (await kafka.admin()).alterGroupOffsets('stale', { offsets: [{ topic: 'orders', partition: 0, offset: 7 }] })
+  await assert.rejects(cluster.caughtUp('stale', { timeoutMs: 0 }), /offset 7 in "orders-0", beyond its end/)
+})
+
+test('a reset ends the delay of a response', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const fault = cluster.delayResponses('Produce', { delayMs: HOUR_MS })
+  const sent = (await kafka.producer()).send('orders', { value: 'a' })
+  await fault.done
+  await cluster.reset()
+  await sent
+  assert.deepEqual(await values(cluster), [])
+})
+
+test('a group has not caught up with a record behind an open transaction', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const seen = handled(await kafka.consumer({ ...GROUP, isolation: 'read_committed' }))
+  await cluster.caughtUp('billing')
+  await (await kafka.producer({ transactionalId: 'open' })).transaction(async (transaction) => {
+    await transaction.send('orders', { value: 'a' })
+    await (await kafka.producer()).send('orders', { value: 'b' })
+    await assert.rejects(cluster.caughtUp('billing', { timeoutMs: 0 }), /"orders-0" has an open transaction/)
+  })
+  await cluster.caughtUp('billing')
+  assert.deepEqual(seen, ['a', 'b'])
+})
+
+for (const protocol of ['classic', 'consumer'] as const) {
+  test(`a group has not caught up with a topic that is not assigned yet, with the ${protocol} protocol`, async () => {
+    await using cluster = await TestCluster.start({ topics })
+    await using kafka = clientOf(cluster)
+    const seen = handled(await kafka.consumer({ ...GROUP, protocol, topics: ['orders', 'refunds'] }))
+    await cluster.caughtUp('billing')
+    await (await kafka.producer()).send('refunds', { value: 'a' })
+    await cluster.caughtUp('billing')
+    assert.deepEqual(seen, ['a'])
+  })
+}
+
+test('with one of two brokers, transactions work and a partition without a leader is named', async () => {
+  await using cluster = await TestCluster.start({
+    brokers: 2,
+    topics: [...topics, { name: 'solo', assignments: [[2]] }],
+  })
+  await using kafka = clientOf(cluster)
+  await (await kafka.admin()).resetGroupOffsets('idle', { topics: ['solo'], to: 'end' })
+  await cluster.stopBroker(2)
+  const producer = await kafka.producer({ transactionalId: 'shop' })
+  await producer.transaction(async (transaction) => void (await transaction.send('orders', { value: 'a' })))
+  assert.deepEqual(await values(cluster), ['a'])
+  await assert.rejects(cluster.caughtUp('idle', { timeoutMs: 0 }), /Timed out.*"solo-0" has no leader/)
+})
+
 test('wrong use is rejected with advice', async () => {
   await assert.rejects(TestCluster.start({ broker: 3 } as never), /did you mean "brokers"/)
   await assert.rejects(TestCluster.start({ settings: { listeners: 'SSL://:0' } }), /Cannot set "listeners"/)
@@ -254,6 +331,8 @@ test('wrong use is rejected with advice', async () => {
   assert.throws(() => cluster.dropResponses('Produce', { times: 2 } as never), /has no option "times"/)
   assert.throws(() => cluster.failRequests('Produce', { error: 'OOPS' as never }), /not "OOPS"/)
   assert.throws(() => cluster.delayResponses('Produce', {} as never), /delayMs must be/)
+  assert.throws(() => cluster.dropResponses('Produce', 3 as never), /takes an object/)
+  await assert.rejects(cluster.records('orders', { isolation: 'committed' as never }), /isolation must be/)
   await assert.rejects(cluster.stopBroker(2), /There is no broker 2/)
   await assert.rejects(cluster.advanceClock(-1), RangeError)
   await assert.rejects(cluster.rebalance('typo'), /does not exist/)

@@ -8,7 +8,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
 import type { Isolation } from '@ottla/client/offsets.ts'
 import { type ErrorName, isErrorName } from '@ottla/protocol/errors.ts'
 import type { ApiName } from './api-keys.ts'
-import { createAll, deleteAll, readAll } from './contents.ts'
+import { createAll, deleteAll, markersWritten, readAll } from './contents.ts'
 import { type ConnectionFilter, type Effect, type Fault, type FaultOptions, Faults } from './faults.ts'
 import { caughtUp, removeAllMembers } from './groups.ts'
 import { poll } from './poll.ts'
@@ -62,18 +62,22 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * All records that a topic has now, by partition and offset. Records of open and aborted transactions are left out, unless `isolation` is
-   * `read_uncommitted`. Rejects with ProtocolError if the topic does not exist.
+   * All records that a topic has now, by partition and offset. Unless `isolation` is `read_uncommitted`, aborted records are left out, and a
+   * partition ends at its first open transaction. Rejects with ProtocolError if the topic does not exist.
    */
   async records(topic: string, options: { readonly isolation?: Isolation } = {}): Promise<ConsumerRecord[]> {
     checkNames('records', options, ['isolation'])
-    return await this.#withClient((client) => readAll(client, topic, options.isolation ?? 'read_committed'))
+    const { isolation = 'read_committed' } = options
+    if (isolation !== 'read_committed' && isolation !== 'read_uncommitted') {
+      throw new TypeError(`isolation must be "read_committed" or "read_uncommitted", not "${isolation}"`)
+    }
+    return await this.#withClient((client) => readAll(client, topic, isolation))
   }
 
   /**
-   * Resolves when the groups have committed all records of the topics that they consume, including those that they produce for each other.
-   * It sees commits only, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000) it rejects with an error that
-   * names the lagging partitions.
+   * Resolves when the groups have committed all records of the topics that they subscribe to, including those that they produce for each
+   * other. It waits for open transactions in these topics, and until a share group has its start offsets. It sees commits only, and clients
+   * commit every 5 seconds by default. After `timeoutMs` (default: 30,000) it rejects with an error that names the lagging partitions.
    */
   async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkNames('caughtUp', options, ['timeoutMs'])
@@ -137,18 +141,23 @@ export class TestCluster implements AsyncDisposable {
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
+    // A marker with a timestamp after the jump would keep its segment from expiring.
+    if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
     await this.#parts.clock.advance(Math.ceil(ms))
   }
 
   /**
    * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
-   * and groups, and creates the topics of `start` again. Clients may stay connected: a group with members remains, without its offsets.
-   * ACLs, quotas and dynamic broker settings remain, too.
+   * and groups, and creates the topics of `start` again. Clients may stay connected, and their requests wait meanwhile. A group with
+   * members remains, without its offsets. ACLs, quotas and dynamic broker settings remain, too.
    */
   async reset(): Promise<void> {
     this.#parts.faults.clear()
     this.#parts.clock.resetWall()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
+    // Otherwise a client would create a topic automatically, between its deletion and its creation.
+    await using held = new AsyncDisposableStack()
+    for (const broker of this.#brokers) held.use(broker.holdClients())
     await this.#withClient(async (client) => {
       await deleteAll(client)
       await createAll(client, this.#topics)
