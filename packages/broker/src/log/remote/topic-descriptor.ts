@@ -70,8 +70,10 @@ export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string
     const [first] = await store.list(prefix, after === '' ? {} : { after })
     if (first === undefined) return
     const [name, below] = first.key.slice(prefix.length).split('/')
-    if (below !== undefined) yield name!
-    // "0" is the character after the slash.
-    after = below === undefined ? first.key : `${prefix}${name}0`
+    const folder = `${prefix}${name}/`
+    if (below !== undefined && !after.startsWith(folder)) yield name!
+    // This bound lies inside the folder. SeaweedFS skips a whole folder whose name is the bound, and "10" is the first key after "1/…".
+    const last = `${folder}~`
+    after = below === undefined || first.key > last ? first.key : last
   }
 }
