@@ -156,6 +156,21 @@ for (const loss of ['deleted', 'corrupt', 'older'] as const) {
   })
 }
 
+for (const [damage, listedCount, startOffset, lost] of [
+  ['deleted', 5, 0, [{ startOffset: 0, endOffset: 1 }]],
+  ['deleted', 3, 1, []],
+  ['truncated', 3, 0, [{ startOffset: 0, endOffset: 1 }]],
+] as const) {
+  test(`a ${damage} oldest object has ${lost.length > 0 ? 'not ' : ''}expired if the manifest lists ${listedCount} of 6`, async () => {
+    await using bucket = await filled()
+    await bucket.writeManifest(bucket.listed.slice(0, listedCount))
+    if (damage === 'deleted') await bucket.store.delete([bucket.keyOf(0)])
+    else await bucket.store.put(bucket.keyOf(0), bytesSource(Buffer.from('x')))
+    const recovered = await bucket.recover()
+    assert.deepEqual([recovered.startOffset, recovered.endOffset, recovered.lost], [startOffset, 6, lost])
+  })
+}
+
 for (const [bytes, segmentBytes] of [
   [600, 1000],
   [3000, 10_000],

@@ -18,9 +18,13 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
     : chainOf([...present, ...found])
   const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
   const segments = await withEpochs(access, { folder, segments: segmentsFrom(joined, floor), known: listed })
-  // Only a current manifest proves that its oldest segments have not expired since.
+  // A leader lists each upload before it begins the next one. So only further uploads show that the manifest is outdated, and that its
+  // oldest segments may have expired since. Otherwise they are lost, as is one that exists with a wrong size.
+  const mayHaveExpired = !isTrusted(folder) || added.length > 1 || listed.length === 0
+  const oldest = mayHaveExpired ? listed.find(({ name }) => folder.objects.has(name)) : listed[0]
+  const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
+  const startOffset = starts.length === 0 ? floor : Math.min(...starts)
   const isCurrent = isTrusted(folder) && added.length === 0
-  const startOffset = isCurrent ? floor : (segments[0]?.startOffset ?? floor)
   const endOffset = (isCurrent ? listed : segments).at(-1)?.endOffset ?? startOffset
   const range = { startOffset, endOffset }
   // A corrupt object between intact ones shows as a gap.
