@@ -1,6 +1,6 @@
 /** `ottla bucket` with a directory as the object store: its output, its exit codes, and what it rejects. */
 import assert from 'node:assert/strict'
-import { globSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
@@ -80,9 +80,14 @@ test('a damaged object store without names is verified, rebuilt, and attached fr
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const read = async (topic: string) => (await readValues(client, topic)).map((value) => value.trimEnd())
   assert.deepEqual(await read('copy'), ['0', '2', '3'])
+  assert.match(await ottla(named), /^copy: already attached, 1 partition\n {2}partition 0: offsets 0 to 3/)
 
   const key = globSync('*/*/0/*.segment', { cwd: directory.of('new') }).sort()[2]!
   await ottla(['bucket', 'restore', store, `${key}x`, '--as', 'one'], { code: 4 })
   await ottla(['bucket', 'restore', store, key, '--as', 'one'])
   assert.deepEqual(await read('one'), ['2'])
+
+  // A topic that exists is not attached yet if its leader cannot find its records.
+  for (const path of globSync(directory.of('new/*/*/0/manifest.ndjson'))) writeFileSync(path, '{')
+  assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
 })

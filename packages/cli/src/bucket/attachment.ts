@@ -9,6 +9,8 @@ import {
   formatAttachment,
   isUsedBy,
   type RecoveredPartition,
+  readPartition,
+  readPartitions,
   type StagedTopic,
   stagedTopics,
   stagePartition,
@@ -49,6 +51,7 @@ interface Plan {
   readonly origin: string
   /** From an earlier run. */
   readonly staged: StagedTopic | null
+  /** The earlier run has created the topic. */
   readonly isDone: boolean
 }
 
@@ -73,7 +76,7 @@ export async function attachAll(attachments: readonly Attachment[], options: Att
   for (const one of planned as Plan[]) {
     const { name } = one.topic
     try {
-      const partitions = one.isDone ? [] : await carryOut(one, options)
+      const partitions = one.isDone ? await confirm(one, options) : await carryOut(one, options)
       const state = one.isDone ? 'already attached' : dryRun ? 'would be attached' : 'attached'
       results.push({ topic: name, state, partitionCount: one.topic.partitions, partitions })
       if (options.json !== true) await print(context, resultText(one, { state, partitions }))
@@ -106,8 +109,8 @@ async function plan(
   const origin = `${JSON.stringify({ ...attachment.origin, name: topic.name })}\n`
   const own = all.filter((one) => one.origin === origin)
   const [existing] = await describeTopics(client, [topic.name], { signal })
-  if (own.some(({ topicId }) => topicId === existing?.topicId))
-    return { attachment, topic, origin, staged: null, isDone: true }
+  const created = own.find(({ topicId }) => topicId === existing?.topicId)
+  if (created !== undefined) return { attachment, topic, origin, staged: created, isDone: true }
   const trial = { ...topic, configs: { ...defaults, ...topic.configs, [ATTACHMENT]: TRIAL } }
   const [checked] = await createTopics(client, [trial], { validateOnly: true, signal })
   const error = checked?.error ?? null
@@ -152,13 +155,7 @@ async function carryOut(
       )
     }
     const { startOffset, endOffset, lost, segments } = recovered
-    copied.push({
-      partition,
-      startOffset,
-      endOffset,
-      lost,
-      bytes: segments.reduce((sum, { sizes }) => sum + sizes.log, 0),
-    })
+    copied.push({ partition, startOffset, endOffset, lost, bytes: bytesOf(segments) })
     if (options.dryRun === true) continue
     staged ??= await stageTopic(target, { clusterId, origin })
     const staging = stagePartition(target, { source, recovered, topic: staged, partition, onCopied })
@@ -170,7 +167,29 @@ async function carryOut(
   const created = await createTopics(client, [{ ...topic, configs }], { signal: context.signal })
   throwFirst(created.map(({ error }) => error))
   await awaitLeaders({ topic: topic.name, copied }, options)
+  await deletePlaceholders({ topic: topic.name, copied }, options)
   return copied
+}
+
+/** The run that created the topic may have been interrupted, or have timed out, before the leaders served it. */
+async function confirm({ topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
+  const copied: Copied[] = []
+  for (const partition of await readPartitions(options.target, staged!)) {
+    const { manifest, corruption } = await readPartition(options.target, { ...staged!, partition })
+    if (corruption !== null) throw new CommandError(`${corruption}. Run "ottla bucket rebuild"`)
+    const { segments = [], startOffset = 0 } = manifest ?? {}
+    const range = {
+      startOffset: segments[0]?.startOffset ?? startOffset,
+      endOffset: segments.at(-1)?.endOffset ?? startOffset,
+    }
+    copied.push({ partition, ...range, lost: [], bytes: bytesOf(segments) })
+  }
+  await awaitLeaders({ topic: topic.name, copied }, options)
+  return copied
+}
+
+function bytesOf(segments: RecoveredPartition['segments']): number {
+  return segments.reduce((sum, { sizes }) => sum + sizes.log, 0)
 }
 
 /** Success is what the brokers serve, not what was copied. */
@@ -195,8 +214,14 @@ async function awaitLeaders(
     }
     await timers.sleep(POLL_MS, { signal })
   }
-  // A partition without records has a placeholder at its last offset.
-  const empty = filled.filter(({ startOffset, endOffset }) => startOffset === endOffset)
+}
+
+/** A partition without records has a placeholder at its last offset. */
+async function deletePlaceholders(
+  { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
+  { context: { signal }, client }: AttachmentOptions,
+): Promise<void> {
+  const empty = copied.filter(({ startOffset, endOffset }) => endOffset > 0 && startOffset === endOffset)
   const emptied = empty.map(({ partition, endOffset }) => ({ topic, partition, beforeOffset: endOffset }))
   if (emptied.length > 0) throwFirst((await deleteRecords(client, emptied, { signal })).map(({ error }) => error))
 }
