@@ -46,6 +46,28 @@ test('the descriptor of a topic without records follows its partitions, its sett
   assert.deepEqual(await shape(), [['t', 'removed', 3, '5000', '-1']])
 })
 
+test('the descriptor says whether the default cleanup policy lets retention delete records', async () => {
+  await using opened = await openTieredBroker()
+  for (const [policy, stored] of Object.entries({ compact: '', 'compact,delete': 'delete', '': '' })) {
+    assert.equal(await alterBrokers(opened.client, { 'log.cleanup.policy': policy }), '')
+    assert.equal((await storedAfter(opened.world, 3000))[0]!.descriptor!.defaults['cleanup.policy'], stored)
+  }
+})
+
+test('the records of an idle tiered partition are uploaded after segment.ms', async () => {
+  await using opened = await openTieredBroker({ configs: { 'segment.ms': `${MINUTE_MS}` } })
+  const { world, client } = opened
+  const endsAfter = async (delayMs: number) => {
+    const [topic] = await storedAfter(world, delayMs)
+    const { manifest } = await readPartition(accessOf(world), { ...topic!, partition: 0 })
+    return manifest?.segments.map(({ endOffset }) => endOffset) ?? []
+  }
+  await produceOne(client, batchOf())
+  assert.deepEqual(await endsAfter(50_000), [])
+  assert.deepEqual(await endsAfter(15_000), [1])
+  assert.deepEqual(await endsAfter(5 * MINUTE_MS), [1])
+})
+
 test('a deleted topic is marked as removed although its objects cannot be deleted', async (t) => {
   await using opened = await openTieredBroker()
   const { world, client } = opened

@@ -35,7 +35,7 @@ async function leader(
   objects: ObjectStore,
   { leaderEpoch, segments, segmentBytes = 100 }: { leaderEpoch: number; segments: number; segmentBytes?: number },
 ) {
-  const fixture = new LogFixture({ settings: { segmentBytes, isTiered: true } })
+  const fixture = new LogFixture({ settings: { segmentBytes, segmentMs: Number.MAX_SAFE_INTEGER, isTiered: true } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i <= segments; i++) fixture.append(log, { leaderEpoch: Math.min(leaderEpoch, 1) })
   await fixture.finished(log.whenSynced())

@@ -101,6 +101,7 @@ export class RemoteWriter {
       await this.#verifyIfDue(leaderEpoch)
       this.#remote.assertLeads(leaderEpoch)
       this.rollInTime()
+      this.#rollIfOld()
       waitMs = await this.#copy(leaderEpoch)
     } catch (error) {
       // What is deleted makes room.
@@ -135,6 +136,15 @@ export class RemoteWriter {
       partition.isLeader && partition.log.leaderEpochs.epochAt(activeBaseOffset) < partition.leaderEpoch
     const sinceMs = isInherited ? UNKNOWN_AGE : this.#active.sinceMs
     if (nowMs - sinceMs >= parts.mergeIntervalMs() && partition.log.canRoll) partition.log.roll()
+  }
+
+  /** An append applies `segment.ms`, too. But the records of an idle partition would never reach the object store. */
+  #rollIfOld(): void {
+    const { partition, parts } = this.#remote
+    const { log, rules } = partition
+    if (rules.isDiskless || rules.remote?.copies !== true || log.logEndOffset === log.activeBaseOffset) return
+    const ageMs = parts.clock.wallMs() - log.retainedSegments.at(-1)!.createdMs
+    if (ageMs > log.settings.segmentMs && log.canRoll) log.roll()
   }
 
   async #verifyIfDue(leaderEpoch: number): Promise<void> {

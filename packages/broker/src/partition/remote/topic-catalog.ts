@@ -98,8 +98,7 @@ export class TopicCatalog {
   /** False if a descriptor is still outdated. */
   async #syncAll(): Promise<boolean> {
     const { image, config, isController } = this.#options
-    const plain = new TopicConfig(config(), new Map())
-    this.#defaults = Object.fromEntries(DEFAULTED.map((name) => [name, plain.text(name)!]))
+    this.#defaults = defaultsOf(config())
     const defaults = JSON.stringify(this.#defaults)
     const tiered = image().topicsById.values().filter(isTiered).map(idOf)
     let isComplete = true
@@ -157,6 +156,13 @@ export class TopicCatalog {
       writtenMs: before?.writtenMs ?? 0,
     }
   }
+}
+
+function defaultsOf(config: BrokerConfig): TopicDescriptor['defaults'] {
+  const plain = new TopicConfig(config, new Map())
+  // A tiered topic ignores a default of `compact`, and cannot be created with it.
+  const policy = plain.deleted ? 'delete' : ''
+  return { 'cleanup.policy': policy, ...Object.fromEntries(DEFAULTED.map((name) => [name, plain.text(name)!])) }
 }
 
 function isTiered({ configs }: TopicImage): boolean {
