@@ -5,7 +5,7 @@
  * The batches are appended before the handler returns, so the connection's next Produce starts at once. Three kinds of batches have to
  * wait, and the connection's next requests with them, so that batches keep their order:
  *
- * - their partition is still being opened here (produce/coming-partitions.ts);
+ * - their partition is still being opened here, or compared with the object store (produce/coming-partitions.ts);
  * - they take long to decompress or compress, and are inspected in another thread (partition/leader/batch-inspector.ts);
  * - they may begin a transaction at their partition, and the transaction's coordinator has to agree
  *   (produce/transactional-batches.ts).
@@ -125,10 +125,12 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, asked
   const { refusal, coming } = producing
   if (refusal !== null) return failedRow(index, refusal.error, refusal.message)
   const partition = find(producing, topic, asked)
-  if (typeof partition !== 'string') return appendTo(producing, topic as TopicImage, partition, records)
-  const mayCome = coming !== null && partition !== 'TOPIC_AUTHORIZATION_FAILED'
+  const isFound = typeof partition !== 'string'
+  const mayCome = coming !== null && (isFound ? partition.isComparing : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const arrival = mayCome ? coming.arrivalOf(asked, records.length) : null
-  if (arrival === null) return failedRow(index, partition)
+  if (arrival === null) {
+    return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
+  }
   // The connection uses the request's memory again as soon as the handler has returned.
   const kept = { ...asked, records: Buffer.from(records) }
   return arrival.then(() => () => {

@@ -500,6 +500,11 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
   }
 
+  /** A new leader compares its log with the object store, and will accept batches in a moment. This is true for seconds at most. */
+  get isComparing(): boolean {
+    return this.isTiered && this.isLeader && this.remote?.comparison.isRecent === true && this.#tiers!.isEndUnknown
+  }
+
   /** Without an object store, this broker has no place for the records of a diskless partition. */
   get #isHomeless(): boolean {
     return this.#rules.isDiskless && this.#tiers?.diskless == null

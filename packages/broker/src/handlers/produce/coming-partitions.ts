@@ -2,6 +2,9 @@
  * Partitions that are about to be usable here. Another broker may tell a client of a new topic before this broker's image
  * names the topic, or before its log is open. The first batches then wait a moment: an error costs a producer with
  * `acks=0` its records, and every other client a round trip and a back-off. Owns how much may wait, and how long.
+ *
+ * Batches also wait for a new leader that compares its log with the object store. Otherwise it would reject a producer's first batch in
+ * flight and accept the next one, which then overtakes it, or gets a sequence error that is fatal for librdkafka before 2.3.
  */
 import { deferred } from '@ottla/base/deferred.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/image/metadata-image.ts'
@@ -38,13 +41,13 @@ export class ComingPartitions {
   }
 
   /**
-   * For a batch of `bytes` that has not found its partition. Resolves when the partition is on this broker or is known not to come,
-   * and after a second at the latest. Null if the batch should not wait.
+   * For a batch of `bytes` that has not found a usable partition. Resolves when the partition is on this broker or is known not to come,
+   * and after a second at the latest, unless it `isComparing`. Null if the batch should not wait.
    */
   arrivalOf(asked: AskedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
     const mayCome = this.#isUnknown(asked) ? hasOthers(this.#parts.image()) : this.#isOpening(asked)
-    return mayCome ? this.#wait(asked, bytes) : null
+    return mayCome || this.#isComparing(asked) ? this.#wait(asked, bytes) : null
   }
 
   async #wait(asked: AskedPartition, bytes: number): Promise<void> {
@@ -57,7 +60,7 @@ export class ComingPartitions {
       await Promise.race([this.#newestImage(), enough.promise])
       timer.cancel()
     }
-    while (clock.monotonicMs() < endMs && this.#isOpening(asked)) {
+    while ((clock.monotonicMs() < endMs && this.#isOpening(asked)) || this.#isComparing(asked)) {
       this.#pause ??= timers.sleep(LOOK_AGAIN_MS).finally(() => {
         this.#pause = null
       })
@@ -81,6 +84,11 @@ export class ComingPartitions {
     const topic = this.#topicOf(asked)
     if (topic?.partitions[asked.index]?.leader !== brokerId) return false
     return partitions.find(topic.id, asked.index) === undefined && !partitions.isOffline(topic.id, asked.index)
+  }
+
+  #isComparing(asked: AskedPartition): boolean {
+    const topic = this.#topicOf(asked)
+    return topic !== null && this.#parts.partitions.find(topic.id, asked.index)?.isComparing === true
   }
 
   /** The image with everything that was committed before the call. Concurrent calls share a query of the store. */

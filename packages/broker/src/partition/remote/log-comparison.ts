@@ -10,6 +10,8 @@ import type { LogDoubt, TieredPartition } from './remote-records.ts'
 
 /** How long producers wait for the first comparison. After that, an outage of the object store does not block them. */
 const WAIT_MS_MAX = 5000
+/** From the election on. It includes the timeout of a comparison that begins at once. */
+const HOLD_MS_MAX = WAIT_MS_MAX + 1000
 
 export type Comparison =
   /** The log has all records of the manifest. */
@@ -24,6 +26,7 @@ export class LogComparison implements LogDoubt {
   /** `unverified`: the log may be older than the manifest. `behind`: it is. */
   #state: 'unverified' | 'timed out' | 'behind' | 'verified' = 'verified'
   #firstAttemptMs: number | null = null
+  #doubtedMs = 0
   /** The log when this replica became the leader; null once it has taken over the manifest. */
   #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
 
@@ -46,7 +49,12 @@ export class LogComparison implements LogDoubt {
     return false
   }
 
+  get isRecent(): boolean {
+    return this.#state !== 'verified' && this.#parts.clock.monotonicMs() - this.#doubtedMs < HOLD_MS_MAX
+  }
+
   doubt(): void {
+    this.#doubtedMs = this.#parts.clock.monotonicMs()
     this.#state = 'unverified'
     this.#firstAttemptMs = null
   }

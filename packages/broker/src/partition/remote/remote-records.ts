@@ -89,6 +89,8 @@ export interface RemoteFigures {
 export interface LogDoubt {
   /** For the leader. */
   blocksAppends(): boolean
+  /** Whether the log is in doubt, and has been for a few seconds at most. */
+  readonly isRecent: boolean
   /** The log may lack committed records. */
   doubt(): void
   /** This replica has become the leader, or its log was truncated after that. */
