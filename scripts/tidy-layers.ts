@@ -45,6 +45,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
         'admin/link-access.ts',
         'admin/link-verification.ts',
         'admin/mirrors.ts',
+        'admin/share-group-offsets.ts',
         'client.ts',
         'consumer/fetched-batch.ts',
         'consumer/fetcher.ts',

@@ -1,4 +1,5 @@
 /** Compares the committed offsets of the groups of both clusters. */
+import { listShareOffsets } from '@ottla/client/admin/share-group-offsets.ts'
 import type { GroupListing } from '@ottla/client/admin.ts'
 import { Coordinator } from '@ottla/client/coordinator.ts'
 import type { ComparedLog } from './compare-records.ts'
@@ -24,6 +25,8 @@ export async function compareGroups(clusters: ComparedClusters, compared: Compar
   const compare = async ({ groupId, type }: GroupListing): Promise<void> => {
     const name = `group:${groupId}`
     if (type === 'share') {
+      const offsets = await listShareOffsets(new Coordinator(source, groupId), bounds)
+      if (offsets?.every((row) => !logs.has(placeOf(row)))) return
       const reason = 'A link does not copy the offsets of share groups'
       const remedy = `Let the group finish its records in the source, and ${SET_OFFSETS} after the promotion`
       return differences.add(name, { status: 'different', reason, remedy })

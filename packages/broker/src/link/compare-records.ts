@@ -2,9 +2,9 @@
 import type { MirrorDescription } from '@ottla/client/admin/mirrors.ts'
 import { listOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import { batchBaseOffset, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
-import { type ComparedClusters, compareEach, type Finding, WAIT } from './compared-clusters.ts'
-import { type BatchPosition, type Bounds, contradict, fetchBatches } from './stored-batches.ts'
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records/batch.ts'
+import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
+import { type BatchPosition, type Bounds, contradict, endOfEpoch, fetchBatches } from './stored-batches.ts'
 
 /** A topic that both clusters have. */
 export interface SharedTopic {
@@ -14,6 +14,8 @@ export interface SharedTopic {
   /** False: it was promoted, or created here. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
+  /** Whether its leader epochs show that it was copied from another cluster. False proves nothing. */
+  readonly wasCopied: boolean
   /** The state of each copy, by partition. */
   readonly copies: ReadonlyMap<number, MirrorDescription>
 }
@@ -55,7 +57,7 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
   for (const log of logs) {
     const copy = topic.copies.get(log.partition)
     const isCopying = topic.isMirror && copy?.state !== 'ending' && copy?.state !== 'ended'
-    const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log)
+    const finding = isCopying ? await ofMirror(clusters, log, copy) : await ofWritable(clusters, log, topic)
     if (finding !== null) differences.add(`records:${topic.name}`, finding)
   }
   if (topic.isMirror) await noteOpenTransactions(clusters, logs)
@@ -93,10 +95,6 @@ async function ofMirror(
     const reason = `Cannot copy ${place}, which lacks ${lag} records: ${copy.error}`
     return { status: 'different', reason, remedy: 'Remove the cause. The link retries where that can help', lag }
   }
-  if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
-    const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
-    return { status: 'different', reason: `${reason}: retention or a client has deleted records`, remedy: COPY_AGAIN }
-  }
   if (await haveDiverged(clusters, log)) {
     const reason = `${place} has other records than the source, where it was recreated or truncated`
     return { status: 'different', reason, remedy: COPY_AGAIN }
@@ -111,6 +109,10 @@ async function ofMirror(
   }
   if (ours.start === theirs.start) return null
   const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
+  // Checked last: an operator who accepts this difference still gets the copy's last records.
+  if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
+    return { status: 'different', reason: `${reason}: records were deleted here`, remedy: COPY_AGAIN }
+  }
   return { status: 'pending', reason, remedy: WAIT }
 }
 
@@ -121,9 +123,14 @@ async function sourceStart({ source, bounds }: ComparedClusters, { topic, partit
 }
 
 /** The topic has records of its own after those of the source, and deletes old ones by itself. */
-async function ofWritable(clusters: ComparedClusters, log: ComparedLog): Promise<Finding | null> {
+async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
   const { theirs, ours } = log
   if (theirs.start === theirs.end) return null
+  if (ours.start >= theirs.end && ours.end > theirs.end) {
+    const reason = `The offsets of ${log.topic}-${log.partition} that the source has are deleted here, and cannot be compared`
+    if (topic.wasCopied) return { status: 'note', reason, remedy: NO_ACTION }
+    return { status: 'unknown', reason, remedy: `If the topic was not promoted: ${COPY_AGAIN.toLowerCase()}` }
+  }
   // The end of the copy takes an offset.
   if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
   const reason = `The source has records of ${log.topic}-${log.partition} that are missing here, where the topic is no mirror`
@@ -140,8 +147,13 @@ async function haveDiverged({ source, own, bounds }: ComparedClusters, log: Comp
   const [there, here] = await Promise.all([read(source), read(own)])
   if (there === undefined || here === undefined) return false
   // A fetch skips the end of a copy. A record of the source at that offset was written after the promotion.
-  const isSkipped = !isCompacted && batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
-  return (isSkipped && batchRecordCount(there, 0) > 0) || contradict(there, here)
+  const isSkipped = batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
+  if (!isSkipped || batchRecordCount(there, 0) === 0) return contradict(there, here)
+  const leaderEpoch = batchLeaderEpoch(there, 0)
+  // Compaction may have removed the batch here. If it was copied, it lies within its leader epoch.
+  return (
+    !isCompacted || (leaderEpoch >= 0 && offset >= (await endOfEpoch(own, { topic, partition, leaderEpoch }, bounds)))
+  )
 }
 
 /**

@@ -3,9 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
 import { verifyLink } from '@ottla/client/admin/link-verification.ts'
+import { alterShareOffsets } from '@ottla/client/admin/share-group-offsets.ts'
 import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
 import { alterGroupOffsets, createTopics, deleteRecords, deleteTopics, listGroupOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { Coordinator } from '@ottla/client/coordinator.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
@@ -180,4 +182,83 @@ test('a source that is unavailable is unknown, not equal', async () => {
   clusters.network.cut('source')
   assert.deepEqual(await differences(clusters), ['source unknown'])
   clusters.network.heal('source')
+})
+
+test('a mirror keeps what its source keeps, and applies its retention only after the promotion', async () => {
+  const settings = { 'log.retention.check.interval.ms': '1000', 'log.initial.task.delay.ms': '0' }
+  await using clusters = await LinkedClusters.start({}, settings)
+  const { there, own, time } = clusters
+  await clusters.until(createTopics(there, [{ name: 'orders', configs: { 'retention.ms': '5000' } }]))
+  await produce(clusters, there, ['a', 'b'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(2))
+  await time.run(10_000)
+  assert.deepEqual(await differences(clusters), [])
+  await promote(clusters)
+  await time.run(10_000)
+  assert.equal(own.broker.partitions().find(({ topicName }) => topicName === 'orders')!.logStartOffset, 3)
+  assert.deepEqual(await differences(clusters), ['records:orders note'])
+})
+
+test('a topic of the same name whose old records were deleted here is not taken for a promoted one', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  const { here } = clusters
+  await clusters.until(createTopics(here, [{ name: 'orders' }]))
+  await produce(clusters, here, ['v', 'w', 'x', 'y'])
+  await clusters.until(deleteRecords(here, [{ ...PLACE, beforeOffset: 3 }]))
+  await clusters.link('orders')
+  assert.deepEqual(await differences(clusters), ['records:orders unknown'])
+})
+
+test('a record that the source gets after the promotion of a compacted topic is a difference', async () => {
+  await using clusters = await LinkedClusters.start()
+  await clusters.until(createTopics(clusters.there, [{ name: 'orders', configs: { 'cleanup.policy': 'compact' } }]))
+  await produce(clusters, clusters.there, ['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  await promote(clusters)
+  await produce(clusters, clusters.here, ['own 1', 'own 2'])
+  assert.deepEqual(await differences(clusters), [])
+  await produce(clusters, clusters.there, ['late'])
+  assert.deepEqual(await differences(clusters), ['records:orders different'])
+})
+
+test('a topic that is asked for by name, and that the source lacks, is a difference', async () => {
+  await using clusters = await withOrders(['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  const comparison = await clusters.until(verifyLink(clusters.here, 'old', { topics: ['ordres'] }))
+  assert.deepEqual(
+    comparison.differences.map(({ name, status }) => `${name} ${status}`),
+    ['topic:ordres different'],
+  )
+})
+
+test('a share group is a difference only if it has offsets in the topics of the link', async () => {
+  await using clusters = await withOrders(['a'])
+  const { there } = clusters
+  await clusters.until(createTopics(there, [{ name: 'jobs' }]))
+  for (const topic of ['jobs', 'orders']) {
+    const offsets = [{ topic, partition: 0, offset: 0 }]
+    await clusters.until(alterShareOffsets(new Coordinator(there, `of-${topic}`), offsets, {}))
+  }
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  assert.deepEqual(await differences(clusters), ['group:of-orders different'])
+})
+
+test('records that were deleted here do not hide that the mirror is behind', async () => {
+  await using clusters = await withOrders(['a', 'b'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(2))
+  await clusters.until(deleteRecords(clusters.here, [{ ...PLACE, beforeOffset: 1 }]))
+  clusters.own.disk.holdSyncs()
+  await produce(clusters, clusters.there, ['c'])
+  const whileBehind = await differences(clusters)
+  clusters.own.disk.releaseSyncs()
+  await clusters.reach(isCaughtUp(3))
+  assert.deepEqual(
+    [whileBehind, await differences(clusters)],
+    [['records:orders pending'], ['records:orders different']],
+  )
 })

@@ -9,6 +9,7 @@ import { describeMirrors } from '@ottla/client/admin/mirrors.ts'
 import { createTopics, describeConfigs, type TopicDescription } from '@ottla/client/admin.ts'
 import type { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import type { RequestOf } from '@ottla/protocol/codec.ts'
+import { EPOCHS_SKIPPED } from '../metadata/controller/failed-log-plans.ts'
 import { dynamicConfig, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
 import { compareGroups } from './compare-groups.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
@@ -73,7 +74,7 @@ export class Comparison {
     const survey = await surveySource(source, { topics: [...patterns, ...unmatched], groups }, bounds)
     const denied = new Set(survey.denied.map(({ name }) => name))
     for (const { name, ...finding } of [...survey.denied, ...survey.uncertain]) this.#differences.add(name, finding)
-    this.#findMissingInSource(survey, { mirrors: mirrors.filter((name) => !denied.has(`topic:${name}`)), patterns })
+    this.#findMissingInSource(survey, { mirrors, patterns, denied })
     await this.#compareTopics(survey.topics, denied)
     const groupCount = await compareGroups(this.#clusters, {
       groups: survey.groups.filter(({ groupId }) => !denied.has(`group:${groupId}`)),
@@ -95,14 +96,25 @@ export class Comparison {
 
   #findMissingInSource(
     { topics }: SourceSurvey,
-    { mirrors, patterns }: { readonly mirrors: readonly string[]; readonly patterns: readonly string[] },
+    {
+      mirrors,
+      patterns,
+      denied,
+    }: { mirrors: readonly string[]; patterns: readonly string[]; denied: ReadonlySet<string> },
   ): void {
     const present = new Set(topics.map(({ name }) => name))
-    for (const name of mirrors.filter((mirror) => !present.has(mirror))) {
+    for (const name of mirrors.filter((mirror) => !present.has(mirror) && !denied.has(`topic:${mirror}`))) {
       const reason = 'The source no longer has this topic'
       this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy: 'Delete the topic here' })
     }
     const idle = patterns.filter((pattern) => !topics.some(({ name }) => matchesWildcards(pattern, name)))
+    if (this.#request.topics !== null) {
+      const finding = { status: 'different', reason: 'The source has no such topic', remedy: 'Check the name' } as const
+      for (const name of idle.filter((one) => !this.#isMirror(one) && !denied.has(`topic:${one}`))) {
+        this.#differences.add(`topic:${name}`, finding)
+      }
+      return
+    }
     if (idle.length === 0) return
     const reason = `No topic of the source matches ${idle.join(',')}`
     this.#differences.add('topics', { status: 'note', reason, remedy: 'Check the pattern: * is its only wildcard' })
@@ -128,7 +140,8 @@ export class Comparison {
       if (denied.has(`records:${name}`)) return
       const partitions = Math.min(topic.partitions.length, ours.partitions.length)
       const copies = new Map(byTopic.get(name)?.map((copy) => [copy.partition, copy]))
-      const shared = { name, partitions, isMirror, isCompacted: isCompactedTopic(ours), copies }
+      const wasCopied = ours.partitions.some(({ leaderEpoch }) => leaderEpoch >= EPOCHS_SKIPPED)
+      const shared = { name, partitions, isMirror, isCompacted: isCompactedTopic(ours), wasCopied, copies }
       this.#logs.push(...(await compareLogs(this.#clusters, shared)))
     }
     await compareEach(this.#clusters, topics, { nameOf: ({ name }) => `topic:${name}`, compare })

@@ -1,8 +1,10 @@
 /** Reads single stretches of a partition from either cluster of a link, and decides whether two batches are the same. */
 import { FETCH_BY_NAME_MAX } from '@ottla/client/admin/link-access.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { withRetries } from '@ottla/client/retry.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
+import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { batchesIn, hasDeleteHorizon, readBatchHeader } from '@ottla/protocol/records/batch.ts'
 import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
 
@@ -12,31 +14,55 @@ export interface BatchPosition {
   readonly offset: number
 }
 
+type BatchRead = BatchPosition & { readonly bytesMax?: number }
+
 export interface Bounds {
   readonly timeoutMs: number
   readonly signal: AbortSignal
 }
 
 /**
- * The batches from the offset on, at least one if there is one. Null if the offset is out of range. Makes one attempt, and rejects with
- * ProtocolError or as a lost connection does.
+ * The batches from the offset on: none only at the end of the log. Null if the offset is out of range. Rejects with ProtocolError or as a
+ * lost connection does.
  */
-export async function fetchBatches(
-  client: Client,
-  { topic, partition, offset, bytesMax = 1 }: BatchPosition & { readonly bytesMax?: number },
-  bounds: Bounds,
-): Promise<Buffer[] | null> {
+export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
+  const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
+  const retries = { backoff: client.backoff, ports: client.ports, canRetry, ...bounds }
+  return await withRetries(async () => await fetchOnce(client, read, bounds), retries)
+}
+
+async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 1 }: BatchRead, bounds: Bounds) {
   const connection = await leaderConnection(client, { topic, partition }, bounds)
   const partitions = [{ partition, fetchOffset: offset, partitionMaxBytes: bytesMax }]
   const request = { maxWaitMs: 0, minBytes: 0, maxBytes: bytesMax, topics: [{ topic, partitions }] }
   const { responses } = await connection.request(Fetch, request, { versionMax: FETCH_BY_NAME_MAX, ...bounds })
   const row = responses[0]?.partitions[0]
+  const failure = (error: ErrorName) =>
+    new ProtocolError(error, `Cannot read "${topic}-${partition}" at ${offset}: ${error}`)
   // A broker that throttles a client responds without partitions.
-  const error = row === undefined ? 'REQUEST_TIMED_OUT' : errorName(row.errorCode)
+  if (row === undefined) throw failure('REQUEST_TIMED_OUT')
+  const error = errorName(row.errorCode)
   if (error === 'OFFSET_OUT_OF_RANGE') return null
-  if (error !== 'NONE') throw new ProtocolError(error, `Cannot read "${topic}-${partition}" at ${offset}: ${error}`)
+  if (error !== 'NONE') throw failure(error)
   // A source of an earlier release sends its control record, and this cluster does not.
-  return [...batchesIn(withoutMirrorEnds(row!.records ?? Buffer.alloc(0)))]
+  const batches = [...batchesIn(withoutMirrorEnds(row.records ?? Buffer.alloc(0)))]
+  // A broker responds without records if its read from tiered storage takes too long.
+  if (batches.length === 0 && offset < row.highWatermark) throw failure('REQUEST_TIMED_OUT')
+  return batches
+}
+
+/** The offset at which the first later leader epoch of the log begins; −1 if the log has neither this epoch nor a later one. */
+export async function endOfEpoch(
+  client: Client,
+  { topic, partition, leaderEpoch }: Omit<BatchPosition, 'offset'> & { readonly leaderEpoch: number },
+  bounds: Bounds,
+): Promise<number> {
+  const connection = await leaderConnection(client, { topic, partition }, bounds)
+  const request = { topics: [{ topic, partitions: [{ partition, leaderEpoch }] }] }
+  const row = (await connection.request(OffsetForLeaderEpoch, request, bounds)).topics[0]!.partitions[0]!
+  const error = errorName(row.errorCode)
+  if (error !== 'NONE') throw new ProtocolError(error, `Cannot read the epochs of "${topic}-${partition}": ${error}`)
+  return row.endOffset
 }
 
 /** Whether the leader takes the topic's id in a fetch (KIP-516, Kafka 3.1), and so rejects one for a recreated topic. */

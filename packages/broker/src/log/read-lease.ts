@@ -1,5 +1,12 @@
 /** Owns what a read of a log is asked for, and what it returns: bytes that do not change until they are released. */
-import { BATCH_OVERHEAD } from '@ottla/protocol/records/batch.ts'
+import {
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchLeaderEpoch,
+  batchSize,
+  isControl,
+  isTransactional,
+} from '@ottla/protocol/records/batch.ts'
 import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
 
 /**
@@ -25,6 +32,8 @@ export interface ReadLease {
   readonly bytes: number
   /** Whether its memory counts in the budget of replies already. If not, the memory was there before the read. */
   readonly isCounted: boolean
+  /** No batch has a later leader epoch. */
+  readonly epochMax?: number | undefined
   /** It holds only the empty batch that stands for the end of a mirror's copy. */
   readonly isMirrorEnd?: boolean
   release(): void
@@ -32,11 +41,26 @@ export interface ReadLease {
 
 /** The same batches without Ottla's own control records, which only replicas may get. The result takes over the lease. */
 export function forClients(lease: ReadLease): ReadLease {
-  if (lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
+  if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
   const parts = lease.parts.map(withoutMirrorEnds)
   const bytes = parts.reduce((sum, { length }) => sum + length, 0)
   const { isCounted } = lease
   return { parts, bytes, isCounted, isMirrorEnd: bytes === BATCH_OVERHEAD, release: () => lease.release() }
+}
+
+/**
+ * A mirror ends in a later leader epoch than all copied batches, and before it takes records from producers. So within one epoch the
+ * end of a copy never follows records, and most reads need no walk over their batches.
+ */
+function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at += batchSize(part, at)) {
+      const attributes = batchAttributes(part, at)
+      if (!isControl(attributes)) return batchLeaderEpoch(part, at) !== epochMax
+      if (!isTransactional(attributes)) return true
+    }
+  }
+  return false
 }
 
 /** Nothing was read in time. A later read may find it in memory. */

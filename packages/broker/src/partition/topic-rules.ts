@@ -33,6 +33,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
   const config = new TopicConfig(broker, topic.configs)
   const compression = compressionOf(config.text('compression.type'))
   const compacted = config.compacted && !isTiered(topic, config)
+  const isMirror = topic.configs.has('mirror.link')
   return {
     maxMessageBytes: config.number('max.message.bytes'),
     maxDecompressedMessageBytes: config.number('max.decompressed.message.bytes'),
@@ -44,14 +45,19 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     timestampAfterMaxMs: config.number('message.timestamp.after.max.ms'),
     compression,
     compressionLevel: levelOf(config, compression),
-    isMirror: topic.configs.has('mirror.link'),
+    isMirror,
     minInSyncReplicas: config.number('min.insync.replicas'),
     throttle: {
       leader: throttledReplicas(config.list('leader.replication.throttled.replicas')),
       follower: throttledReplicas(config.list('follower.replication.throttled.replicas')),
     },
     mayLoseRecords: config.boolean('unclean.leader.election.enable'),
-    retention: { deletes: config.deleted, retentionMs: config.retentionMs, retentionBytes: config.retentionBytes },
+    // A mirror follows the log start of its source, whose segments have other borders and expire at other times.
+    retention: {
+      deletes: config.deleted,
+      retentionMs: isMirror ? -1 : config.retentionMs,
+      retentionBytes: isMirror ? -1 : config.retentionBytes,
+    },
     remote: isTiered(topic, config) ? remoteRules(config) : null,
     isDiskless: isTiered(topic, config) && isDiskless(topic.configs),
     deletesRemote: !config.boolean('remote.storage.enable') && config.boolean('remote.log.delete.on.disable'),

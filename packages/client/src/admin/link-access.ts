@@ -25,7 +25,7 @@ export interface SourceSurvey {
   readonly groups: readonly GroupListing[]
   /** Permissions that the user is known to lack. */
   readonly denied: readonly LinkDifference[]
-  /** Patterns that may match more than the user sees. */
+  /** Patterns that may match more than the source has listed. */
   readonly uncertain: readonly LinkDifference[]
 }
 
@@ -64,7 +64,8 @@ export async function surveySource(
   const topics = allTopics.filter(({ name, isInternal }) => !isInternal && matchesAny(patterns.topics, name))
   const groups = allGroups.filter(({ groupId }) => matchesAny(patterns.groups, groupId))
   const visibility = await visibilityOf(source, options)
-  if (visibility === 'all') return { topics, groups, denied: [], uncertain: [] }
+  const offline = patterns.groups.length === 0 ? [] : offlineGroups(allTopics)
+  if (visibility === 'all') return { topics, groups, denied: [], uncertain: offline }
   const visible = new Set(allTopics.map(({ name }) => name))
   const stored = visibility === 'listed' ? await storedTopics(source, options) : null
   const hidden = stored?.filter((name) => !visible.has(name) && matchesAny(patterns.topics, name)) ?? []
@@ -80,10 +81,19 @@ export async function surveySource(
     undescribedGroups(source, [...groupIds, ...probes(patterns.groups, groupIds, isListed)], options),
   ])
   const uncertain = [
+    ...offline,
     ...(stored === null ? possiblyHidden('topics', patterns.topics) : []),
     ...(isListed ? [] : possiblyHidden('groups', patterns.groups)),
   ]
   return { topics, groups, denied: denied.flat(), uncertain }
+}
+
+/** No broker lists the groups of a partition of `__consumer_offsets` that has no leader. */
+function offlineGroups(topics: readonly TopicDescription[]): LinkDifference[] {
+  const offline = topics.find(({ name }) => name === '__consumer_offsets')?.partitions.find(({ leader }) => leader < 0)
+  if (offline === undefined) return []
+  const reason = `The source cannot list all groups, because __consumer_offsets-${offline.partition} has no leader`
+  return [{ name: 'groups', status: 'unknown', reason, remedy: 'Start its replicas there, and retry', lag: 0 }]
 }
 
 async function visibilityOf(source: Client, options: AdminOptions): Promise<Visibility> {

@@ -6,6 +6,7 @@ import {
   batchBaseOffset,
   batchLastOffset,
   batchLastOffsetDelta,
+  batchLeaderEpoch,
   batchMagic,
   batchSize,
   MAGIC_V2,
@@ -59,7 +60,7 @@ export async function readSegment(
     })
     if (found.kind === 'batches') {
       readEnds.ended(request.offset, { offset: found.endOffset, position: position + found.to })
-      return new BlockLease(shared, block, into.subarray(found.from, found.to))
+      return new BlockLease(shared, block, into.subarray(found.from, found.to), found.epochMax)
     }
     shared.giveBlock(block)
     if (found.kind === 'nothing') return EMPTY_LEASE
@@ -79,7 +80,13 @@ function readInto(segment: ReadableSegment, into: Buffer, position: number): Pro
 }
 
 type Selection =
-  | { readonly kind: 'batches'; readonly from: number; readonly to: number; readonly endOffset: number }
+  | {
+      readonly kind: 'batches'
+      readonly from: number
+      readonly to: number
+      readonly endOffset: number
+      readonly epochMax: number
+    }
   /** The batch with the offset is there, but the limits of the request exclude it. */
   | { readonly kind: 'nothing' }
   /** The next read must begin at `at` and have at least `bytes`. */
@@ -127,7 +134,13 @@ function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): 
     last = to
     to = next
   }
-  return { kind: 'batches', from, to, endOffset: batchLastOffset(buffer, last) + 1 }
+  return {
+    kind: 'batches',
+    from,
+    to,
+    endOffset: batchLastOffset(buffer, last) + 1,
+    epochMax: batchLeaderEpoch(buffer, last),
+  }
 }
 
 function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadPlace): number {
@@ -157,11 +170,13 @@ export class BlockLease implements ReadLease {
   readonly parts: readonly Buffer[]
   readonly bytes: number
   readonly isCounted = true
+  readonly epochMax: number | undefined
   readonly #shared: OpenSegments
   #block: Buffer | null
 
-  constructor(shared: OpenSegments, block: Buffer, part: Buffer) {
+  constructor(shared: OpenSegments, block: Buffer, part: Buffer, epochMax: number | undefined) {
     this.parts = [part]
+    this.epochMax = epochMax
     this.bytes = part.length
     this.#shared = shared
     this.#block = block

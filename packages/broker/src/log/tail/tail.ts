@@ -7,7 +7,7 @@
  * itself; the first is small and each one is twice its predecessor.
  */
 import { assert } from '@ottla/base/assert.ts'
-import { batchLastOffset } from '@ottla/protocol/records/batch.ts'
+import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records/batch.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest } from '../read-lease.ts'
 import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, type TailBudget, type TailChunk } from './tail-budget.ts'
 
@@ -157,6 +157,7 @@ export class Tail implements BudgetedTail {
 class TailLease implements ReadLease {
   readonly parts: Buffer[] = []
   bytes = 0
+  epochMax = -1
   readonly isCounted = false
   readonly #budget: TailBudget
   readonly #chunks: TailChunk[] = []
@@ -169,6 +170,7 @@ class TailLease implements ReadLease {
   add(chunk: TailChunk, from: number, to: number): void {
     this.parts.push(chunk.buffer.subarray(from, to))
     this.bytes += to - from
+    this.epochMax = batchLeaderEpoch(chunk.buffer, chunk.positions[chunk.batchCount - 1]!)
     this.#chunks.push(chunk)
   }
 

@@ -23,7 +23,7 @@ import type { Plan } from './plan.ts'
  * The copies of other replicas may come from brokers that took part in later elections. A new leader must not use the epochs of these
  * elections again.
  */
-const EPOCHS_SKIPPED = 1000
+export const EPOCHS_SKIPPED = 1000
 /** Records and requests have 32 bits for it. */
 const LEADER_EPOCH_MAX = 0x7fff_ffff
 

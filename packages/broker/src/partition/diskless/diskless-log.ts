@@ -88,7 +88,7 @@ export class DisklessLog implements DisklessRecords {
         // What arrives after `fetchWaitMs` is of no use to this request, and may be forgotten before the next one.
         const endMs = clock.monotonicMs() + fetchWaitMs() / 2
         const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
-        return new BlockLease(openSegments, block, block.subarray(0, bytes))
+        return new BlockLease(openSegments, block, block.subarray(0, bytes), lease.epochMax)
       } catch (error) {
         openSegments.giveBlock(block)
         throw error
