@@ -8,3 +8,7 @@ test('a plan is read whether Kafka, PowerShell or a Windows editor saved it', ()
   for (const bytes of [Buffer.from(text), Buffer.from(`\uFEFF${text}`), Buffer.from(`\uFEFF${text}`, 'utf16le')])
     assert.deepEqual(parseReassignment(bytes, 'plan.json'), partitions)
 })
+
+test('a version that is a string is shown as one', () => {
+  assert.throws(() => parseReassignment(Buffer.from('{"version": "1"}'), 'plan.json'), /version "1" is unknown/)
+})

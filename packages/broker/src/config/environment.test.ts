@@ -50,6 +50,8 @@ test('a variable that names no setting, and seems to protect the broker, is wort
     'KAFKA_CONSOLE_MASKS',
     'KAFKA_CONNECTIONS_MAX_REAUTH',
     'KAFKA_INTER_BROKER_LISTENER',
+    'KAFKA_CFG_LISTENERS',
+    'KAFKA_CFG_AUTHORIZER_CLASS_NAME',
   ]
   const others = [
     'KAFKA_HEAP_OPTS',
