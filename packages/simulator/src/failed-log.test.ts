@@ -164,3 +164,27 @@ for (const isDamaged of [true, false]) {
     assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
   })
 }
+
+for (const [name, { configs, isCrash }] of Object.entries({
+  'an eligible replica': { configs: { 'min.insync.replicas': '3' }, isCrash: false },
+  'a replica in doubt': { configs: { 'min.insync.replicas': '3' }, isCrash: true },
+  'an unclean election': { configs: { 'unclean.leader.election.enable': 'true' }, isCrash: false },
+})) {
+  test(`two candidates with unreadable logs give way to ${name}`, async () => {
+    await using w = await world('two unreadable', configs)
+    await w.send('a')
+    if (isCrash) w.cluster.crashBroker(3, { power: false })
+    else await w.cluster.stopBroker(3)
+    await w.cluster.time.untilTrue(() => w.state().isr.length === 2)
+    for (const id of [1, 2]) {
+      w.cluster.failReads(id, /t-0/)
+      const [partition] = w.cluster.broker(id).partitions()
+      partition!.log.takeOffline(new DiskError('I/O error', 'EIO'))
+    }
+    await w.cluster.time.run(5000)
+    await w.cluster.startBroker(3)
+    await w.cluster.time.run(3 * RECOVERY_TIMEOUT_MS)
+    assert.equal(w.state().leader, 3)
+    assert.equal([...w.cluster.broker(3).partitions()][0]!.logEndOffset, 1)
+  })
+}

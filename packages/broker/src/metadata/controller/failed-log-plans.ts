@@ -80,7 +80,10 @@ function withoutLog(
   if (!isInSync && !possibleLeaders(before).includes(brokerId)) return withoutEarlierRequests(before)
   const isEligible = (id: number): boolean => id !== brokerId && rules.isEligible(id)
   const others = isr.filter((id) => id !== brokerId)
-  const after = changePartition(before, { isr: others, lost }, { ...rules, isEligible })
+  // Two ELR members with offline logs take turns as the leader. If that would starve a third replica, this one leaves the ELR.
+  const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
+  const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
+  const after = changePartition(before, { isr: others, lost, doubted }, { ...rules, isEligible })
   if (after.leader !== NO_LEADER || leader !== brokerId) return after
   // The files of a log that was open in this process may be restored. If the log was never open, its records are lost for good.
   if (isLost && failedEpoch < 0) return after
