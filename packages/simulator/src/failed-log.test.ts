@@ -188,3 +188,15 @@ for (const [name, { configs, isCrash }] of Object.entries({
     assert.equal([...w.cluster.broker(3).partitions()][0]!.logEndOffset, 1)
   })
 }
+
+test('the controller warns once of a partition whose candidates have all lost their logs', async () => {
+  await using w = await world('no candidates', { 'min.insync.replicas': '3' })
+  await w.send('a')
+  for (const id of IDS) await w.cluster.stopBroker(id)
+  for (const id of IDS) w.cluster.disk(id).replaceFile(LOG_PATH, Buffer.alloc(0))
+  for (const id of IDS) await w.cluster.startBroker(id)
+  await w.cluster.time.run(2 * RECOVERY_TIMEOUT_MS)
+  assert.equal(w.state().leader, -1)
+  const lines = IDS.flatMap((id) => w.cluster.logger(id).lines)
+  assert.equal(lines.filter(({ message }) => message.includes('no candidates')).length, 1)
+})

@@ -65,7 +65,9 @@ export class ElectionScheduler implements AsyncDisposable {
     this.#dueSinceMs = new Map(due.map(keyOf).map((key) => [key, known.get(key) ?? nowMs]))
     this.#logged = this.#logged.intersection(this.#dueSinceMs)
     const leftMs = (one: DueElection): number => this.#dueSinceMs.get(keyOf(one))! + timeoutMs - nowMs
-    const idle = due.filter((one) => !this.#running.has(keyOf(one)))
+    const stranded = due.filter((one) => one.needsOperator && !known.has(keyOf(one)))
+    if (stranded.length > 0) this.#logStranded(stranded)
+    const idle = due.filter((one) => !one.needsOperator && !this.#running.has(keyOf(one)))
     const { waiting = [], ...ready } = Object.groupBy(idle, (one) => stepOf(one, leftMs(one)))
     for (const [recovery, partitions] of Object.entries(ready)) this.#start(partitions, recovery as Recovery)
     if (waiting.length === 0) return
@@ -120,6 +122,16 @@ export class ElectionScheduler implements AsyncDisposable {
     )
   }
 
+  #logStranded(stranded: readonly DueElection[]): void {
+    this.#options.logger.warn(
+      'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all their brokers, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
+      {
+        count: stranded.length,
+        partitions: stranded.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
+      },
+    )
+  }
+
   #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
     this.#options.logger.warn(
       'Partitions have no leader, because their live replicas had an unclean shutdown and other candidates are unavailable: start these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
@@ -139,6 +151,6 @@ function stepOf({ isUnclean, awaited }: DueElection, leftMs: number): Recovery |
   return awaited.length === 0 ? 'complete' : 'waiting'
 }
 
-function keyOf({ topicId, index, leaderEpoch }: DueElection): string {
-  return `${leaderEpoch}/${index}/${topicId}`
+function keyOf({ topicId, index, leaderEpoch, needsOperator }: DueElection): string {
+  return `${leaderEpoch}/${index}/${topicId}/${needsOperator === true}`
 }

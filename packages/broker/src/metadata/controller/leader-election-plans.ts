@@ -47,6 +47,8 @@ export interface DueElection {
   readonly isUnclean: boolean
   /** The candidates whose brokers are unavailable. */
   readonly awaited: readonly number[]
+  /** No candidate is left and unclean elections are disabled, so only an operator can start the election. */
+  readonly needsOperator?: true
 }
 
 interface ElectionOptions {
@@ -139,8 +141,8 @@ export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): bool
 }
 
 /**
- * The partitions that only a comparison of logs can give a leader: a live replica is in doubt, or `unclean.leader.election.enable`
- * is set. After the start of a cluster an unclean election waits for replicas whose brokers may come back.
+ * The partitions that only a comparison of logs can give a leader: a live replica is in doubt, no candidate is left, or
+ * `unclean.leader.election.enable` is set. After the start of a cluster an unclean election waits for replicas whose brokers may come back.
  */
 export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)
@@ -150,9 +152,21 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
       const rules = rulesOf(topic)
       const { index, leaderEpoch, replicas } = partition
       const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayComeBack(image, id, options))
-      if (!(isUnclean || lastKnownElrOf(partition).some(rules.isEligible)) || !needsUnclean(partition, rules)) return []
+      const needsOperator = !rules.allowsUnclean && possibleLeaders(partition).length === 0
+      const isDue = isUnclean || needsOperator || lastKnownElrOf(partition).some(rules.isEligible)
+      if (!isDue || !needsUnclean(partition, rules)) return []
       const awaited = possibleLeaders(partition).filter((id) => !rules.isEligible(id))
-      return [{ topicId: topic.id, topic: topic.name, index, leaderEpoch, isUnclean, awaited }]
+      return [
+        {
+          topicId: topic.id,
+          topic: topic.name,
+          index,
+          leaderEpoch,
+          isUnclean,
+          awaited,
+          ...(needsOperator && { needsOperator }),
+        },
+      ]
     })
   })
 }
