@@ -35,7 +35,7 @@ test('a record that is sent between join and the assignment is delivered', async
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a partition that comes back without a committed offset continues where the member left it', async () => {
+test('a partition that comes back without a committed offset delivers its uncommitted records again', async () => {
   const it = await unassigned({ endOffset: 2 })
   const seen: number[] = []
   const reading = it.consumer.forEach(({ offset }) => void seen.push(offset))
@@ -43,7 +43,7 @@ test('a partition that comes back without a committed offset continues where the
     it.assign(...partitions)
     await it.time.run(3000)
   }
-  assert.deepEqual(seen, [2, 3, 4, 5])
+  assert.deepEqual(seen, [2, 3, 4, 5, 2, 3, 4, 5])
   await settled(it.time, Promise.all([it.consumer.leave(), reading]), 1000)
 })
 

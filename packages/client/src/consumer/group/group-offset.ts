@@ -22,6 +22,11 @@ export class GroupOffset {
   /** Open transactions that contain an offset of the partition. A commit beside them could replace it with a lower one. */
   transactionCount = 0
 
+  /** Null if the group has none, or if it is unknown. */
+  get committedOffset(): number | null {
+    return this.#committed?.offset ?? null
+  }
+
   /** A commit has failed, and may be stored all the same. */
   get isInDoubt(): boolean {
     return this.#doubt !== null

@@ -132,7 +132,7 @@ export class OwnedPartitions {
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
       this.#byKey.delete(partitionKey(owned))
-      this.#options.atStart?.advance(owned, owned.progress.doneOffset)
+      this.#options.atStart?.advance(owned, owned.progress.group.committedOffset)
     }
     this.changes.notifyAll()
   }

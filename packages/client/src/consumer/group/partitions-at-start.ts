@@ -66,7 +66,10 @@ export class PartitionsAtStart {
     return this.#offsets.get(partitionKey(place)) ?? known.time
   }
 
-  /** The member gives up the partition at this offset. If it comes back without a committed offset, reading continues there. */
+  /**
+   * The member gives up the partition with this committed offset. If the group loses it, reading continues there. Records that are only
+   * processed have to come again: the application may have discarded its work on them, or aborted their transaction.
+   */
   advance(place: GroupPartition, offset: number | null): void {
     if (offset !== null) this.#offsets.set(partitionKey(place), offset)
   }
