@@ -82,6 +82,35 @@ test('a value that changes while its schema is registered is sent as it was', as
   assert.deepEqual(await decoded(topic, await first), EMMA)
 })
 
+test('an instance that changes meanwhile is sent as it was, and one with private fields keeps them', async () => {
+  class Plain {}
+  class Hiding {
+    readonly #count = EMMA.count
+    get count(): number {
+      return this.#count
+    }
+  }
+  const topic = orders(open().registry.avro<Order>(ORDER))
+  const order = Object.assign(new Plain(), { ...EMMA })
+  const { count: _, ...rest } = EMMA
+  const sent = [topic.encode({ value: order }), topic.encode({ value: Object.assign(new Hiding(), rest) })]
+  order.count = 99
+  for (const one of sent) assert.deepEqual(await decoded(topic, await one), EMMA)
+})
+
+test('a first value with references back to itself is rejected like a later one', async () => {
+  const topic = orders(open().registry.avro<Order>(ORDER))
+  let reads = 0
+  const item = () => ({
+    get order(): unknown {
+      assert.ok(++reads <= 2, 'Each object is read once')
+      return order
+    },
+  })
+  const order = { ...EMMA, items: [item(), item()] }
+  await assert.rejects(topic.encode({ value: order }), /items: shop.Order has no such field/)
+})
+
 test('each kind of schema writes what it reads, and refuses what does not fit', async () => {
   const { registry, fake } = open()
   const json = {

@@ -1,19 +1,44 @@
 /** Copies a value that is encoded later than it is given: until then, the program may change it. */
 import { dateOf, msOfDate } from '@ottla/base/time/iso-time.ts'
-import { isInstance } from './exact-values.ts'
+import { isInstance, tagOf } from './exact-values.ts'
 
-/** Deeper parts, and those of classes, are not copied: nobody can copy what a class hides. */
+/** Deeper parts are not copied. */
 const DEPTH_MAX = 100
 
 /** A value of `JSON.rawJSON` is immutable, and its copy would be an ordinary object. */
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean }
 
-export function snapshot(value: unknown, depth = 0): unknown {
+export function snapshot(value: unknown): unknown {
+  return copyOf(value, new Map(), 0)
+}
+
+/** Each object is copied once: with references back to a parent, the number of paths grows exponentially. */
+function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
   if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
-  if (Array.isArray(value)) return value.map((item) => snapshot(item, depth + 1))
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
   const timeMs = msOfDate(value)
   if (timeMs !== null) return dateOf(timeMs)
-  if (isInstance(value) || isRawJSON?.(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, snapshot(part, depth + 1)]))
+  const known = copies.get(value)
+  if (known !== undefined) return known
+  if (Array.isArray(value)) {
+    const items: unknown[] = []
+    copies.set(value, items)
+    for (const item of value) items.push(copyOf(item, copies, depth + 1))
+    return items
+  }
+  if (isRawJSON?.(value) || (isInstance(value) && mayHideContent(value))) return value
+  const copy: object = isInstance(value) ? Object.create(Object.getPrototypeOf(value)) : {}
+  copies.set(value, copy)
+  for (const [name, part] of Object.entries(value))
+    Object.defineProperty(copy, name, { value: copyOf(part, copies, depth + 1), enumerable: true })
+  return copy
+}
+
+/** Built-in classes, getters, `toJSON` and `then` may depend on private state, which a copy lacks. */
+function mayHideContent(instance: object): boolean {
+  if (tagOf(instance) !== 'Object' || 'toJSON' in instance || 'then' in instance) return true
+  if (Object.getOwnPropertyNames(instance).length !== Object.keys(instance).length) return true
+  for (let one = Object.getPrototypeOf(instance); Object.getPrototypeOf(one) !== null; one = Object.getPrototypeOf(one))
+    if (Object.values(Object.getOwnPropertyDescriptors(one)).some(({ get }) => get !== undefined)) return true
+  return false
 }
