@@ -63,9 +63,14 @@ export class Kafka {
     return await GroupConsumer.join(await this.client(), options, abort)
   }
 
-  /** Joins a share group, from which each record goes to one member: see ShareConsumer.join. */
+  /**
+   * Joins a share group, from which each record goes to one member: see ShareConsumer.join. Resolves when the group has its start offsets,
+   * so that it misses no record that is sent from then on. It waits 15 seconds at most, and not for a partition without a leader.
+   */
   async shareConsumer(options: ShareConsumerOptions): Promise<ShareConsumer> {
-    return ShareConsumer.join(await this.client(), options)
+    const consumer = ShareConsumer.join(await this.client(), options)
+    await consumer.started()
+    return consumer
   }
 
   /** Reads given partitions without a group: see AssignedConsumer.open. */

@@ -201,6 +201,18 @@ test('advancing the clock expires the session of a member without heartbeats', a
   fault.clear()
 })
 
+test('a new share group gets what is sent after its consumer was returned, although nothing reads yet', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  const producer = await kafka.producer()
+  await producer.send('orders', { value: 'before' })
+  const consumer = await kafka.shareConsumer({ group: 'mails', topics: ['missing', 'orders'] })
+  await producer.send('orders', { value: 'after' })
+  const seen = handled(consumer)
+  await cluster.caughtUp('mails')
+  assert.deepEqual(seen, ['after'])
+})
+
 test('advancing the clock delivers a delayed record to a share group', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)

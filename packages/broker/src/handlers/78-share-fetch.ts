@@ -76,16 +76,22 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
-  const targets = fetchesNothing ? { failed: [], found: [] } : targetsOf(parts, context, session)
+  // A consumer that takes no records yet can have the start offsets of a new group set.
+  const onlyLoads = epoch === 0 && request.maxRecords === 0 && request.maxWaitMs > 0
+  const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()
   const operation = operationOf(parts, { context, request, partitions: targets.found })
   const respond = async (): Promise<Response> => {
-    const fetched = targets.found.length > 0 ? await operation.run() : []
+    if (onlyLoads) await Promise.all(targets.found.map(({ loaded }) => loaded))
+    const fetched = targets.found.length > 0 && !onlyLoads ? await operation.run() : []
     const results = await acknowledging
     if (epoch === FINAL_EPOCH) shareDelivery.sessions.end(session)
     // As in Kafka, the first reply of a session also names partitions without records.
     const empty = epoch === 0 ? targets.found.filter((target) => !fetched.some(({ from }) => from === target)) : []
-    const emptyRows = empty.map(({ id }) => ({ topicId: id.topicId, row: emptyRow(id.partition, null) }))
+    const emptyRows = empty.map(({ id, error }) => ({
+      topicId: id.topicId,
+      row: emptyRow(id.partition, onlyLoads ? error : null),
+    }))
     const rows = withAcknowledgements([...targets.failed, ...fetched.map(fetchedRow), ...emptyRows], results)
     const { lockMs: acquisitionLockTimeoutMs, deliveriesMax } = shareDelivery.settings(groupId)
     const deliveryCountLimit = request.wantsDeliveryCountLimit ? deliveriesMax : -1

@@ -59,6 +59,8 @@ const WRITE_RETRY_MS = 1_000
 export class SharePartition implements PartitionListener {
   readonly id: SharePartitionId
   readonly partition: Partition
+  /** Resolves when the state is loaded and its start offset is stored, or with `error` set. */
+  readonly loaded: Promise<void>
   readonly #options: SharePartitionOptions
   /** Null until the state is loaded. */
   #records: InFlightRecords | null = null
@@ -106,7 +108,7 @@ export class SharePartition implements PartitionListener {
       },
     })
     this.partition.addListener(this)
-    void this.#load()
+    this.loaded = this.#load()
   }
 
   /** The error that every request gets, once the share partition has ended. */

@@ -40,6 +40,9 @@ export interface ShareForEachOptions {
 const RECORDS_MAX = 100
 /** For the end of the requests, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
+/** For the start offsets, in ms. Apache Kafka assigns partitions to a new group with the second heartbeat, after 5 seconds. */
+const START_MS_MAX = 15_000
+const START_CHECK_MS_MAX = 200
 /** A lock is no shorter than a second. */
 const LOCK_CHECK_MS = 200
 const BACKOFF_MS = 500
@@ -105,6 +108,20 @@ export class ShareConsumer {
 
   get memberId(): string {
     return this.#membership.memberId
+  }
+
+  /**
+   * @internal Resolves when the group has start offsets, when the member has ended, or after START_MS_MAX. Nothing may read meanwhile.
+   */
+  async started(): Promise<void> {
+    const { timers } = this.#client.ports
+    const ending = new AbortController()
+    const { signal } = ending
+    const timer = timers.after(START_MS_MAX, () => ending.abort())
+    void this.#joined.then(() => ending.abort())
+    for (let delayMs = 5; !signal.aborted && !(await this.#tryToStart(signal)); delayMs *= 2)
+      await pause(Math.min(delayMs, START_CHECK_MS_MAX), { timers, signal })
+    timer.cancel()
   }
 
   /**
@@ -176,6 +193,13 @@ export class ShareConsumer {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave()
+  }
+
+  async #tryToStart(signal: AbortSignal): Promise<boolean> {
+    if (!this.#membership.hasJoined) return false
+    if (this.#assigned.length === 0) return !this.#membership.hasTopics
+    const opening = this.#partitions.keys().map((nodeId) => this.#sessions.get(nodeId)!.session.open(signal))
+    return (await Promise.allSettled(opening)).every((one) => one.status === 'fulfilled' && one.value)
   }
 
   async #leave(): Promise<void> {

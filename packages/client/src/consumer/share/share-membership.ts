@@ -53,6 +53,16 @@ export class ShareMembership {
     this.memberId = randomUuid(client.ports.random)
   }
 
+  /** The group has accepted the member, and its topics were looked up. */
+  get hasJoined(): boolean {
+    return this.#reportedEpoch !== JOIN_EPOCH
+  }
+
+  /** Whether one of the topics exists. */
+  get hasTopics(): boolean {
+    return this.#topics.counts(this.#topics.names).size > 0
+  }
+
   /** Resolves when the signal aborts. Rejects with an error that retries cannot overcome. */
   async run(signal: AbortSignal): Promise<void> {
     const { backoff, ports } = this.#options.client

@@ -111,6 +111,19 @@ export class ShareSession {
     }
   }
 
+  /**
+   * Begins a session without taking records, which makes the broker set the start offsets of a new group. Call it before anything reads.
+   * Returns false if it has to be retried.
+   */
+  async open(signal: AbortSignal): Promise<boolean> {
+    this.#epoch = 0
+    const answer = await this.#fetch(this.#options.partitions(), { recordsMax: 0, waits: true, signal })
+    const errors = answer?.responses.flatMap(({ partitions }) =>
+      partitions.map(({ errorCode }) => errorName(errorCode)),
+    )
+    return errors?.every((error) => error === 'NONE' || error === 'TOPIC_AUTHORIZATION_FAILED') === true
+  }
+
   /** Call it when `run` has ended. The broker gives all records that are not acknowledged to others. */
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     try {
@@ -138,8 +151,8 @@ export class ShareSession {
 
   async #fetch(
     partitions: readonly SharedPartition[],
-    { recordsMax, signal }: { readonly recordsMax: number; readonly signal: AbortSignal },
-  ): Promise<void> {
+    { recordsMax, waits = recordsMax > 0, signal }: { recordsMax: number; waits?: boolean; signal: AbortSignal },
+  ): Promise<ResponseOf<typeof ShareFetch> | null> {
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
@@ -151,7 +164,7 @@ export class ShareSession {
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
-      maxWaitMs: recordsMax > 0 ? WAIT_MS : 0,
+      maxWaitMs: waits ? WAIT_MS : 0,
       minBytes: 1,
       maxBytes: BYTES_MAX,
       maxRecords: recordsMax,
@@ -162,11 +175,12 @@ export class ShareSession {
       forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
     }
     const answer = await this.#send(sent, signal, (connection) => connection.request(ShareFetch, request, { signal }))
-    if (answer === null) return
+    if (answer === null) return null
     this.#known = new Map(now)
     this.deliveriesMax = answer.deliveryCountLimit > 0 ? answer.deliveryCountLimit : null
     this.#settle(sent, answer, ({ acknowledgeErrorCode }) => acknowledgeErrorCode)
     this.#deliver(answer, now)
+    return answer
   }
 
   async #acknowledge(epoch: number, signal: AbortSignal): Promise<void> {
