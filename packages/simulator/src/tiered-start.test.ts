@@ -9,8 +9,6 @@ import {
   electLeaders,
   incrementalAlterConfigs,
 } from '@ottla/client/admin.ts'
-import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
 import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
 test('a checkpoint that is written before a new replica knows where the partition begins hides nothing later', async () => {
@@ -305,28 +303,4 @@ test('a follower whose metadata lack the tiering does not take the local start o
   await cluster.stopBroker(1)
   await cluster.time.run(5000)
   assert.deepEqual(await w.read(), numbers(10))
-})
-
-test('a new leader holds batches while it compares its log with the manifest, so that none overtakes another', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
-  const { cluster } = w
-  await w.put(3)
-  cluster.objects.isDown = true
-  await cluster.stopBroker(2)
-  await cluster.stopBroker(1)
-  await cluster.startBroker(1)
-  await cluster.time.untilTrue(() => w.held(1)?.isLeader === true)
-  const leader = await cluster.time.until(w.client.connections.to(1, 'main'))
-  const send = async (value: string): Promise<number> => {
-    const builder = new BatchBuilder({ bytesMax: 1000 })
-    builder.append({ timestampMs: cluster.time.wallMs(), key: null, value: Buffer.from(value) })
-    const topicData = [{ name: PLACE.topic, partitionData: [{ index: 0, records: Buffer.from(builder.build()) }] }]
-    const { responses } = await leader.request(Produce, { acks: 1, timeoutMs: 1000, topicData }, { versionMax: 12 })
-    return responses[0]!.partitionResponses[0]!.baseOffset
-  }
-  const first = send('first')
-  await cluster.time.run(1500)
-  cluster.objects.isDown = false
-  await cluster.time.run(1500)
-  assert.deepEqual(await cluster.time.until(Promise.all([first, send('second')])), [3, 4])
 })

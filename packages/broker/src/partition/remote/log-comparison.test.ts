@@ -18,7 +18,8 @@ async function compare(epochs: readonly number[]) {
   const fixture = new LogFixture({})
   const log = await fixture.finished(fixture.open())
   for (const leaderEpoch of epochs) fixture.append(log, { leaderEpoch })
-  const comparison = new LogComparison({ log, highWatermark: 0 } as TieredPartition, {} as RemoteParts)
+  const parts = { clock: { monotonicMs: () => 0 } } as RemoteParts
+  const comparison = new LogComparison({ log, highWatermark: 0 } as TieredPartition, parts)
   comparison.elected()
   return comparison.compare([UPLOADED])
 }

@@ -26,13 +26,15 @@ export class LogComparison implements LogDoubt {
   /** `unverified`: the log may be older than the manifest. `behind`: it is. */
   #state: 'unverified' | 'timed out' | 'behind' | 'verified' = 'verified'
   #firstAttemptMs: number | null = null
-  #doubtedMs = 0
+  /** When the log was last doubted, or a leader epoch began: an empty log is compared in each one (tiers.ts). */
+  #dueSinceMs: number
   /** The log when this replica became the leader; null once it has taken over the manifest. */
   #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
 
   constructor(partition: TieredPartition, parts: RemoteParts) {
     this.#partition = partition
     this.#parts = parts
+    this.#dueSinceMs = parts.clock.monotonicMs()
   }
 
   blocksAppends(): boolean {
@@ -50,11 +52,11 @@ export class LogComparison implements LogDoubt {
   }
 
   get isRecent(): boolean {
-    return this.#state !== 'verified' && this.#parts.clock.monotonicMs() - this.#doubtedMs < HOLD_MS_MAX
+    return this.#parts.clock.monotonicMs() - this.#dueSinceMs < HOLD_MS_MAX
   }
 
   doubt(): void {
-    this.#doubtedMs = this.#parts.clock.monotonicMs()
+    this.#dueSinceMs = this.#parts.clock.monotonicMs()
     this.#state = 'unverified'
     this.#firstAttemptMs = null
   }
@@ -66,6 +68,7 @@ export class LogComparison implements LogDoubt {
   }
 
   compareSoon(): void {
+    this.#dueSinceMs = this.#parts.clock.monotonicMs()
     if (this.#state !== 'verified') this.#parts.runSoon(this.#partition)
   }
 

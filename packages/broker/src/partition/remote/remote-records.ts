@@ -89,7 +89,7 @@ export interface RemoteFigures {
 export interface LogDoubt {
   /** For the leader. */
   blocksAppends(): boolean
-  /** Whether the log is in doubt, and has been for a few seconds at most. */
+  /** Whether a comparison that is pending has been so for a few seconds at most. */
   readonly isRecent: boolean
   /** The log may lack committed records. */
   doubt(): void

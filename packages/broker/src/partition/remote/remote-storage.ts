@@ -59,6 +59,8 @@ interface Work {
   dueMs: number
   /** In which the last run began. */
   leaderEpoch: number
+  /** In which the manifest was last taken over ahead of a run. */
+  takeoverEpoch: number
 }
 
 export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
@@ -81,6 +83,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   /** At the last call of `look`. */
   #heldLease = false
   #leaseWarnedMs = Number.NEGATIVE_INFINITY
+  #takeovers = 0
   #isSweeping = false
   #isOver = false
 
@@ -128,7 +131,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
       : null
     const writer = new RemoteWriter(remote)
-    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1 }
+    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1, takeoverEpoch: -1 }
     this.#works.set(partition, { partition, remote, writer, ...neverRan })
     return { remote, diskless }
   }
@@ -181,6 +184,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) this.#due.add(work)
     }
     this.#beginNext()
+    this.#takeOverNext()
     this.#track(this.#shared.sweepIfDue())
     if (this.holdsLease) this.#track(this.#catalog.syncIfDue())
     const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
@@ -238,8 +242,32 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     }
   }
 
+  get #runsMax(): number {
+    return this.#options.config().int('remote.log.manager.copier.thread.pool.size')
+  }
+
+  /** Producers and followers wait until a new leader has taken over its manifest. So that does not queue behind uploads. */
+  #takeOverNext(): void {
+    const runsMax = this.#runsMax
+    for (const work of this.#due) {
+      if (this.#takeovers >= runsMax || this.#isOver) return
+      const { partition, remote } = work
+      const { leaderEpoch } = partition
+      if (work.leaderEpoch === leaderEpoch || work.takeoverEpoch === leaderEpoch) continue
+      if (!remote.leads(leaderEpoch) || partition.rules.remote === null) continue
+      work.takeoverEpoch = leaderEpoch
+      this.#takeovers++
+      const ended = (): void => {
+        this.#takeovers--
+        this.#takeOverNext()
+      }
+      // The run retries after a failure, and reports it.
+      this.#track(remote.segments().then(ended, ended))
+    }
+  }
+
   #beginNext(): void {
-    const runsMax = this.#options.config().int('remote.log.manager.copier.thread.pool.size')
+    const runsMax = this.#runsMax
     for (const work of this.#due) {
       if (this.working.value >= runsMax || this.#isOver) return
       this.#due.delete(work)

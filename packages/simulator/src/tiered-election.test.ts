@@ -1,0 +1,86 @@
+/** The first batches at a new leader of a tiered partition: none is rejected while the next one in flight is accepted. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createTopics } from '@ottla/client/admin.ts'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
+
+type World = Awaited<ReturnType<typeof tieredWorld>>
+
+/** Connects to the broker. The function sends a batch without retries, and resolves with its offset, or with −1 if it is rejected. */
+async function sender({ cluster, client }: World, brokerId: number): Promise<(name?: string) => Promise<number>> {
+  const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
+  return async (name = TOPIC) => {
+    const builder = new BatchBuilder({ bytesMax: 1000 })
+    builder.append({ timestampMs: cluster.time.wallMs(), key: null, value: Buffer.from('value') })
+    const topicData = [{ name, partitionData: [{ index: 0, records: Buffer.from(builder.build()) }] }]
+    const { responses } = await leader.request(Produce, { acks: 1, timeoutMs: 1000, topicData }, { versionMax: 12 })
+    return responses[0]!.partitionResponses[0]!.baseOffset
+  }
+}
+
+test('a new leader holds batches while it compares its log with the manifest', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2] })
+  const { cluster } = w
+  await w.put(3)
+  cluster.objects.isDown = true
+  await cluster.stopBroker(2)
+  await cluster.stopBroker(1)
+  await cluster.startBroker(1)
+  await cluster.time.untilTrue(() => w.held(1)?.isLeader === true)
+  const send = await sender(w, 1)
+  const first = send()
+  await cluster.time.run(1500)
+  cluster.objects.isDown = false
+  await cluster.time.run(1500)
+  assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [3, 4])
+})
+
+test('so does a new leader with an empty log, whose manifest is read in each leader epoch', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  const { cluster } = w
+  await cluster.time.run(10_000)
+  cluster.objects.latencyMs.get = 50
+  const send = await sender(w, 2)
+  const stopped = cluster.endBroker(1)
+  await cluster.time.untilTrue(() => w.held(2).isLeader)
+  const first = send()
+  await cluster.time.run(200)
+  assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [0, 1])
+  await cluster.time.until(stopped)
+})
+
+test('the comparison does not wait for the uploads of other partitions', async () => {
+  const settings = { 'remote.log.manager.copier.thread.pool.size': '1' }
+  await using w = await tieredWorld({ replicas: [2], settings })
+  const { cluster } = w
+  await cluster.time.until(createTopics(w.client, [{ name: 'idle', assignments: [[1, 2]], configs: TIERED }]))
+  await cluster.time.run(3000)
+  cluster.objects.latencyMs.get = 50
+  cluster.objects.segmentUploadMs = 10_000
+  await w.put(10)
+  await cluster.time.run(2000)
+  await cluster.stopBroker(1)
+  await cluster.time.run(8000)
+  const send = await sender(w, 2)
+  const first = send('idle')
+  await cluster.time.run(200)
+  assert.deepEqual(await cluster.time.until(Promise.all([first, send('idle')])), [0, 1])
+})
+
+test('while the object store is down, an empty log delays the other topics of a connection only once', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  const { cluster } = w
+  const { time } = cluster
+  await time.until(createTopics(w.client, [{ name: 'plain', assignments: [[2]] }]))
+  await time.run(10_000)
+  cluster.objects.isDown = true
+  await cluster.stopBroker(1)
+  const send = await sender(w, 2)
+  for (const [offset, delayMsMax] of [6100, 100].entries()) {
+    const beganMs = time.monotonicMs()
+    assert.deepEqual(await time.until(Promise.all([send(), send('plain')])), [-1, offset])
+    assert.ok(time.monotonicMs() - beganMs < delayMsMax)
+  }
+})
