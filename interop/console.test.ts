@@ -14,7 +14,9 @@ import {
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { formats } from '@ottla/client/formats.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import { Queue } from '@ottla/client/queue/queue.ts'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { Page, Route } from 'playwright-core'
 import { ConsoleBrowser } from './console-browser.ts'
@@ -514,6 +516,27 @@ describe('the console', available, () => {
     const cells = await row.getByRole('cell').allTextContents()
     const shown = ['Locked', 'Waiting', 'Delayed', 'Given up'].map((title) => cells[titles.indexOf(title)])
     assert.deepEqual(shown, ['1', '0', '0', '2'])
+    await page.context().close()
+  })
+
+  test('a queue shows its dead jobs, and a button sends them back', async () => {
+    const host = { client: async () => console.client, closing: new AbortController().signal }
+    const queue = new Queue(host, 'mails', { value: formats.text })
+    await queue.add('bad')
+    const stopping = new AbortController()
+    const fail = (): never => {
+      stopping.abort()
+      throw new Error('No such mailbox')
+    }
+    await assert.rejects(queue.work(fail, { attempts: 1, signal: stopping.signal }), { name: 'AbortError' })
+    const page = await console.open('/groups/mails')
+    const button = page.getByRole('button', { name: 'Retry dead jobs' })
+    await button.waitFor()
+    assert.deepEqual(await page.locator('.jobs dd').allTextContents(), ['0', '0', '–', '1'])
+    await button.click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry dead jobs' }).click()
+    await page.getByText('Jobs sent back: 1.').waitFor()
+    assert.deepEqual(await queue.counts(), { waiting: 2, active: 0, delayed: null, dead: 0 })
     await page.context().close()
   })
 

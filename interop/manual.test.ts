@@ -87,7 +87,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const closed = once(child, 'close')
-  if (/\.(forEach|forEachBatch|listen)\(/.test(block.code) && !block.code.includes("'node:test'")) {
+  if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !block.code.includes("'node:test'")) {
     while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
       assert.ok(child.exitCode === null && child.signalCode === null, `It has ended without a record:\n${output}`)
       await producer.send('orders', { key: 'customer 7', value: '{"book":"Emma","count":2}' })

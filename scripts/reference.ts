@@ -49,6 +49,13 @@ const PAGES: readonly Page[] = [
     holds: ['packages/client/src/consumer/', 'packages/protocol/src/records/'],
   },
   {
+    file: 'queues.md',
+    title: 'Job queues',
+    about: 'How to use them: [queues.md](../queues.md).',
+    module: 'ottla',
+    holds: ['packages/client/src/queue/'],
+  },
+  {
     file: 'values.md',
     title: 'Values with types',
     about: 'How to use them: [client.md](../client.md#values-with-types).',

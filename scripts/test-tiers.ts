@@ -84,7 +84,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'test clusters', files: ['packages/testing/src/*'], cores: 0.5 },
     {
       name: 'examples',
-      files: ['examples/*', ...within('interop', 'example-programs', 'share-consumer')],
+      files: ['examples/*', ...within('interop', 'example-programs', 'job-queue', 'share-consumer')],
       cores: 0.4,
     },
     {

@@ -1,4 +1,4 @@
-/** Owns the options --set NAME=VALUE and --unset NAME, and changes settings of topics and brokers with them. */
+/** Owns the options --set NAME=VALUE and --unset NAME, and changes settings of topics, groups and brokers with them. */
 import {
   type ConfigChange,
   type ConfigResource,

@@ -24,6 +24,7 @@ import { addAcl } from './program-acl.ts'
 import { addBucket } from './program-bucket.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addLink } from './program-link.ts'
+import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
 import { addTelemetry } from './program-telemetry.ts'
 import { addUser } from './program-user.ts'
@@ -69,6 +70,7 @@ export function buildProgram(runner: Runner): Command {
   addProduce(program, run)
   addConsume(program, run)
   addGroup(program, run)
+  addQueue(program, run)
   addTransaction(program, run)
   addCluster(program, run)
   addBroker(program, run)
@@ -280,7 +282,7 @@ function addConsume(program: Command, run: Runner): void {
 }
 
 function addGroup(program: Command, run: Runner): void {
-  const group = brokerGroup(program, 'group', 'list, describe and delete groups; reset their offsets')
+  const group = brokerGroup(program, 'group', 'list, describe, alter and delete groups; reset their offsets')
   const load = () => import('./commands/group.ts')
   brokerCommand(group, 'list', 'list groups')
     .option('-s, --state <state>', 'only groups in this state; may be repeated', collect)
@@ -297,6 +299,7 @@ function addGroup(program: Command, run: Runner): void {
   brokerCommand(group, 'members <group>', 'show the members and their partitions')
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).members(context, name, options)))
+  addGroupSettings(group, run)
   brokerCommand(
     group,
     'reset-offsets <group>',
@@ -325,6 +328,7 @@ function addGroup(program: Command, run: Runner): void {
       '--from-file <path>',
       'read the offsets from a file with rows of topic,partition,offset or group,topic,partition,offset',
     )
+    .option('--share', 'if the group does not exist, create it as a share group')
     .option('--execute', 'set the offsets; without this option they are only shown')
     .option('--json', 'print JSON')
     .action((name, options) =>
@@ -355,6 +359,18 @@ function addGroup(program: Command, run: Runner): void {
   brokerCommand(group, 'delete <group...>', 'delete groups without members, and their committed offsets')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
     .action((groups, options) => run(async (context) => (await load()).remove(context, groups, options)))
+}
+
+function addGroupSettings(group: Command, run: Runner): void {
+  const load = () => import('./commands/group-settings.ts')
+  brokerCommand(group, 'settings <group>', 'show the settings of a group, and where each value comes from')
+    .option('--json', 'print JSON')
+    .action((name, options) => run(async (context) => (await load()).show(context, name, options)))
+  brokerCommand(group, 'alter <group>', 'change the settings of a group, also before its first member')
+    .option('-s, --set <name=value>', 'set a setting; may be repeated', collect)
+    .option('-c, --config <name=value>', 'the same as --set', collect)
+    .option('-u, --unset <name>', 'restore the default of a setting; may be repeated', collect)
+    .action((name, options) => run(async (context) => (await load()).alter(context, name, options)))
 }
 
 function addTransaction(program: Command, run: Runner): void {

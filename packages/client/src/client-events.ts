@@ -56,6 +56,14 @@ export type ClientFacts =
       readonly offset: number
       readonly error: Error
     }
+  /** A job of a queue has failed its last attempt, or cannot be decoded. It becomes a dead letter. */
+  | {
+      readonly type: 'job-dead'
+      readonly queue: string
+      readonly partition: number
+      readonly offset: number
+      readonly error: Error
+    }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
 
@@ -105,6 +113,7 @@ export class ClientEvents {
     lost: 0,
     'commit-failed': 0,
     'record-released': 0,
+    'job-dead': 0,
     'consumer-failed': 0,
   }
 
@@ -192,6 +201,10 @@ function messageOf(facts: ClientFacts): string {
     case 'record-released': {
       const { group, topic, partition, offset, error } = facts
       return `Group "${group}": the handler of "${topic}-${partition}" offset ${offset} has failed, and the record is released: ${error.message}`
+    }
+    case 'job-dead': {
+      const { queue, partition, offset, error } = facts
+      return `Queue "${queue}": the job at offset ${offset} of partition ${partition} is dead: ${error.message}`
     }
     case 'consumer-failed':
       return `Group "${facts.group}": the consumer has left: ${facts.error.message}`

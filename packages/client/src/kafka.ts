@@ -12,6 +12,7 @@ import { DisposedError } from './errors.ts'
 import { checkOptions } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
+import { Queue, type QueueOptions } from './queue/queue.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** Some brokers of the cluster, which name the others: `['host:port', …]`, or one text with commas. */
@@ -71,6 +72,11 @@ export class Kafka {
     const consumer = ShareConsumer.join(await this.client(), options)
     await consumer.started()
     return consumer
+  }
+
+  /** A job queue: see Queue. It connects with its first call. Throws for an invalid name, or without a format. */
+  queue<In, Out = In>(name: string, options: QueueOptions<In, Out>): Queue<In, Out> {
+    return new Queue({ client: () => this.client(), closing: this.#closing.signal }, name, options)
   }
 
   /** Reads given partitions without a group: see AssignedConsumer.open. */

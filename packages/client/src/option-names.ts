@@ -10,6 +10,9 @@ import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-cons
 import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
 import type { KafkaOptions } from './kafka.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
+import type { AddOptions, QueueOptions } from './queue/queue.ts'
+import type { RetryDeadOptions } from './queue/retry-dead-jobs.ts'
+import type { WorkOptions } from './queue/worker.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 
@@ -112,6 +115,17 @@ const FOR_EACH: Names<ForEachOptions> = {
   deadLetters: true,
 }
 
+const QUEUE: Names<QueueOptions<unknown, unknown>> = { value: true, partitions: true }
+const QUEUE_ADD: Names<AddOptions> = { delayMs: true, at: true, headers: true, transaction: true }
+const QUEUE_WORK: Names<WorkOptions> = {
+  concurrency: true,
+  attempts: true,
+  backoff: true,
+  timeoutMs: true,
+  signal: true,
+}
+const QUEUE_RETRY_DEAD: Names<RetryDeadOptions> = { countMax: true, signal: true }
+
 const NAMES = {
   Kafka: KAFKA,
   openClient: CLIENT,
@@ -123,6 +137,10 @@ const NAMES = {
   forEach: FOR_EACH,
   'ShareConsumer.join': SHARE,
   'ShareConsumer.forEach': SHARE_FOR_EACH,
+  Queue: QUEUE,
+  'Queue.add': QUEUE_ADD,
+  'Queue.work': QUEUE_WORK,
+  'Queue.retryDead': QUEUE_RETRY_DEAD,
 } as const
 
 /** Of Ottla's own programs and tests. */
@@ -154,14 +172,15 @@ const BEGINNING_LENGTH_MIN = 3
 /**
  * Throws TypeError if the program gives an option that does not exist, also if its value is undefined.
  *
- * Except for `Kafka`, a name that resembles none of the options is ignored: programs that are older than this check may pass an object
+ * Except for `Kafka` and queues, a name that resembles none of the options is ignored: programs that are older than this check may pass an object
  * that has other fields, too.
  */
 export function checkOptions(of: keyof typeof NAMES, options: object): void {
   const known = Object.keys(NAMES[of]).filter((name) => !INTERNAL.includes(name))
+  const isStrict = of === 'Kafka' || of.startsWith('Queue')
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(NAMES[of], name)) continue
-    const advice = adviceFor(name, { of, known }) ?? (of === 'Kafka' ? `its options are ${known.join(', ')}` : null)
+    const advice = adviceFor(name, { of, known }) ?? (isStrict ? `its options are ${known.join(', ')}` : null)
     if (advice !== null) throw new TypeError(`${of} has no option "${name}": ${advice}`)
   }
 }

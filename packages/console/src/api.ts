@@ -367,6 +367,26 @@ export interface Group extends GroupSummary {
   readonly offsets: readonly GroupOffset[]
 }
 
+/** `GET /groups/NAME/jobs`: the records of a share group by state. */
+export interface JobCounts {
+  /** Unfinished, and neither active nor known to be delayed. */
+  readonly waiting: number
+  /** With a member: running, or in the backoff after a failed attempt. */
+  readonly active: number
+  /** Null while no member is connected. */
+  readonly delayed: number | null
+  /** Null if the group has no topic for dead letters. */
+  readonly dead: number | null
+  readonly deadTopic: string | null
+}
+
+/** `POST /groups/NAME/jobs/retry` moves dead letters back to their topics. */
+export interface RetriedJobs {
+  readonly retried: number
+  /** Letters that stay dead, because they have no value or name no topic of the group. */
+  readonly kept: number
+}
+
 export interface GroupMember {
   readonly id: string
   readonly clientId: string

@@ -1,4 +1,4 @@
-/** Owns `ottla group list`, `describe`, `members` and `delete`. reset-offsets.ts and group-offsets.ts have the other commands. */
+/** Owns `ottla group list`, `describe`, `members` and `delete`. reset-offsets.ts, group-offsets.ts and group-settings.ts have the other commands. */
 
 import { forEachAtOnce } from '@ottla/base/each.ts'
 import { describeShareRecords } from '@ottla/client/admin/share-records.ts'

@@ -28,6 +28,7 @@ export interface ResetOptions extends BrokerOptions {
   readonly shiftBy?: number
   readonly byDuration?: string
   readonly fromFile?: string
+  readonly share?: boolean
   readonly execute?: boolean
   readonly json?: boolean
 }
@@ -69,7 +70,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
     return await printPlan(context, plan, { ...options, said })
   }
   const offsets = plan.map(({ topic, partition, new: offset }) => ({ topic, partition, offset }))
-  const outcomes = await alterGroupOffsets(client, groupId, { offsets, signal })
+  const outcomes = await alterGroupOffsets(client, groupId, { offsets, share: options.share === true, signal })
   const failed = new Set(outcomes.filter(({ error }) => error !== null).map(partitionKey))
   const done = plan.filter((row) => !failed.has(partitionKey(row)))
   const said = failed.size === 0 ? 'The offsets are set.' : 'Only these offsets are set.'

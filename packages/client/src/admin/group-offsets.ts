@@ -93,18 +93,19 @@ export async function endOffsets(
 }
 
 /**
- * Sets committed offsets of a group. It must have no members. If it does not exist, it is created: as a share group if it has a setting `share.…`,
- * otherwise as a consumer group. Rejects with RangeError for a negative offset, such
+ * Sets committed offsets of a group. It must have no members. If it does not exist, it is created: as a share group with `share: true` or if
+ * it has a setting `share.…`, otherwise as a consumer group. Rejects with RangeError for a negative offset, such
  * as the −1 of `listOffsets` where all records are older than the time: `resetGroupOffsets` continues at the end there.
  */
 export async function alterGroupOffsets(
   client: Client,
   groupId: string,
-  { offsets, ...options }: AdminOptions & { offsets: readonly NewOffset[] },
+  { offsets, share = false, ...options }: AdminOptions & { offsets: readonly NewOffset[]; share?: boolean },
 ): Promise<PartitionOutcome[]> {
   checkList('alterGroupOffsets', offsets)
   checkOffsets(offsets, groupId)
   const coordinator = new Coordinator(client, groupId)
+  if (share) return await alterShareOffsets(coordinator, offsets, options)
   if (await hasShareSettings(client, coordinator, options)) {
     const altered = await alterShareOffsets(coordinator, offsets, options).catch((error: unknown) => {
       // A group of another type has this id.

@@ -8,6 +8,7 @@ import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
 import { stateName, totalLag, VerdictText } from './groups.ts'
+import { Jobs } from './jobs.ts'
 import { type Line, LineChart } from './line-chart.ts'
 import { MoveOffsetsDialog } from './move-offsets.ts'
 import { Copy, Waiting } from './parts.ts'
@@ -71,6 +72,7 @@ function GroupView({ group }: { group: Group }): JSX.Element {
       h('div', null, h('dt', { title: t.membersExplained }, t.members), h('dd', null, format.count(members))),
       h('div', null, h('dt', null, t.state), h('dd', null, stateName(state, t))),
     ),
+    group.protocol === 'share' ? h(Jobs, { name: group.name }) : null,
     h(LagChart, { name: group.name }),
     h('h2', null, t.partitions),
     h(Offsets, { group }),

@@ -349,6 +349,19 @@ export const english = {
     delayed: 'Records that are not due yet',
     givenUp: 'Records that were rejected or delivered too often, since members read from this leader',
   },
+  jobs: 'Jobs',
+  jobStates: { waiting: 'Waiting', active: 'Active', delayed: 'Delayed', dead: 'Dead' },
+  jobStatesExplained: {
+    waiting: 'Unfinished jobs that are neither active nor known to be delayed',
+    active: 'Jobs that a worker is running, or holds during the backoff after a failed attempt',
+    delayed: 'Jobs that are not due yet. Known only while a worker is connected',
+    dead: 'Jobs in the dead-letter topic of the group',
+  },
+  retryDead: 'Retry dead jobs',
+  retryDeadExplained: (topic: string) =>
+    `The dead jobs go back into the queue with all their attempts, and are deleted from ${topic}.`,
+  deadRetried: (retried: number, kept: number) =>
+    `Jobs sent back: ${retried}.${kept === 0 ? '' : ` Dead letters kept because they have no job: ${kept}.`}`,
   nextRecord: 'Show the next record that the group reads',
   neverCommitted: 'never',
   noOffsets: 'The group has committed no offsets.',

@@ -378,6 +378,18 @@ export const chinese: Texts = {
     delayed: '尚未到投递时间的消息',
     givenUp: '自成员从当前 leader 读取以来，被拒绝或投递次数过多的消息',
   },
+  jobs: '任务',
+  jobStates: { waiting: '等待中', active: '处理中', delayed: '延迟中', dead: '死信' },
+  jobStatesExplained: {
+    waiting: '尚未完成、未在处理且未知有延迟的任务',
+    active: '工作进程正在执行，或失败后正在退避的任务',
+    delayed: '尚未到期的任务。仅在有工作进程连接时可知',
+    dead: '此消费组的死信主题中的任务',
+  },
+  retryDead: '重试死信任务',
+  retryDeadExplained: (topic) => `死信任务将重新入队，尝试次数重新计算，并从 ${topic} 中删除。`,
+  deadRetried: (retried, kept) =>
+    `已重新入队 ${retried} 个任务。${kept === 0 ? '' : `${kept} 条死信不含任务，已保留。`}`,
   nextRecord: '查看消费组将读取的下一条消息',
   neverCommitted: '从未',
   noOffsets: '此消费组没有提交过位移。',

@@ -46,7 +46,7 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
 }
 
 /** In place of the name of a Java class there is the name of the error. */
-function described(error: unknown): Record<string, unknown> {
+export function described(error: unknown): Record<string, unknown> {
   if (!(error instanceof Error)) return { fqcn: typeof error, message: messageOf(error) }
   const { name, message, stack = '', cause } = error
   const reason = cause instanceof Error ? { 'cause-fqcn': cause.name } : {}
@@ -54,7 +54,7 @@ function described(error: unknown): Record<string, unknown> {
 }
 
 /** Libraries set the properties of an error to anything, such as a list of messages. The end of a long stack has its frames. */
-function errorText(property: unknown): string {
+export function errorText(property: unknown): string {
   const text = messageOf(property)
   if (text.length <= ERROR_TEXT_LENGTH_MAX) return text
   return `${text.slice(0, ERROR_TEXT_LENGTH_MAX / 2 - 1)}…${text.slice(-ERROR_TEXT_LENGTH_MAX / 2)}`

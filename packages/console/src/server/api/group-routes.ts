@@ -1,6 +1,10 @@
 /** Consumer groups: list, members and lag, deletion, and moving their offsets. */
 import { deleteGroups } from '@ottla/client/admin.ts'
+import { countJobs } from '@ottla/client/queue/job-counts.ts'
+import { groupSettings } from '@ottla/client/queue/queue-setup.ts'
+import { retryDeadJobs } from '@ottla/client/queue/retry-dead-jobs.ts'
 import { describe, FIGURES_MAX, figures, summaries } from '../groups/describe-groups.ts'
+import { GROUP_MS_MAX } from '../groups/group-lag.ts'
 import { lagHistory } from '../groups/lag-history.ts'
 import { carryOut, moveOf, planMove, plannedChange } from '../groups/offset-moves.ts'
 import { ApiFailure, orThrow } from './failures.ts'
@@ -59,6 +63,24 @@ export const GROUP_ROUTES: readonly Route[] = [
       const minutes = wholeOf(query.get('minutes') ?? String(MINUTES_MAX), 'The number of minutes')
       return await lagHistory(context, part('name'), Math.min(MINUTES_MAX, Math.max(1, minutes)))
     },
+  },
+  {
+    method: 'GET',
+    path: '/groups/{name}/jobs',
+    summary: 'How many jobs of a queue, or records of a share group, are waiting, active, delayed and dead',
+    gives: 'JobCounts',
+    answer: async ({ part }, { client }) => {
+      const options = { timeoutMs: GROUP_MS_MAX }
+      const { deadTopic } = await groupSettings(client, part('name'), options)
+      return { ...(await countJobs(client, part('name'), options)), deadTopic }
+    },
+  },
+  {
+    method: 'POST',
+    path: '/groups/{name}/jobs/retry',
+    summary: 'Move the dead jobs of a queue back into it, each once',
+    gives: 'RetriedJobs',
+    answer: async ({ part }, { client, signal }) => await retryDeadJobs(client, part('name'), { signal }),
   },
   {
     method: 'POST',

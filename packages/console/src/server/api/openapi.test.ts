@@ -112,7 +112,8 @@ test('the answers are as described', async () => {
   const checked: string[] = []
   for (const { method, path, gives } of ROUTES) {
     if (method !== 'GET' || gives === undefined) continue
-    const named = path.startsWith('/groups/') ? path.replace('{name}', 'billing') : path
+    // A queue has the name of its topic.
+    const named = path.startsWith('/groups/') && !path.endsWith('/jobs') ? path.replace('{name}', 'billing') : path
     const place = named.replace(/\{\w+\}/g, (part) => examples[part] ?? part)
     const { status, text } = await console.ask(`/api/v1${place}?name=orders&name=billing&before=0`)
     assert.equal(status, 200, `${place}: ${text}`)

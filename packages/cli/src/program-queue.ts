@@ -1,0 +1,20 @@
+/** Owns the command `ottla queue` in the tree of commands. program.ts has the others. */
+import type { Command } from 'commander'
+import { brokerCommand, brokerGroup, type Runner, wholeUpTo } from './command-options.ts'
+
+export function addQueue(program: Command, run: Runner): void {
+  const queue = brokerGroup(program, 'queue', 'count the jobs of queues and share groups; show and retry dead jobs')
+  const load = () => import('./commands/queue.ts')
+  const count = wholeUpTo(Number.MAX_SAFE_INTEGER, 1)
+  brokerCommand(queue, 'describe <queue...>', 'show how many jobs are waiting, active, delayed and dead')
+    .option('--json', 'print JSON')
+    .action((names, options) => run(async (context) => (await load()).describe(context, names, options)))
+  brokerCommand(queue, 'dead <queue>', 'show the oldest dead jobs with their errors')
+    .option('-n, --count <count>', 'show at most this many', wholeUpTo(10_000, 1), 20)
+    .option('--json', 'print JSON')
+    .action((name, options) => run(async (context) => (await load()).dead(context, name, options)))
+  brokerCommand(queue, 'retry <queue>', 'move dead jobs back into the queue, each once')
+    .option('-n, --count <count>', 'only this many, the oldest first', count)
+    .option('--json', 'print JSON')
+    .action((name, options) => run(async (context) => (await load()).retry(context, name, options)))
+}

@@ -1,0 +1,29 @@
+/**
+ * Owns the dead letter of a job: its key, value and headers, and the headers `__dlq.errors.…` that brokers also write (KIP-1191). In a
+ * worker's letter, `message` is that of the handler's error, and `exception` and `stacktrace` are added.
+ */
+import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
+import { described, errorText } from '../consumer/group/dead-letters.ts'
+import type { ShareRecord } from '../consumer/share/share-record.ts'
+import type { ProducerRecord } from '../producer/producer-record.ts'
+
+const PREFIX = '__dlq.errors.'
+
+export function letterOf(record: ShareRecord, { group, error }: { group: string; error: unknown }): ProducerRecord {
+  const { topic, partition, offset, deliveryCount } = record
+  const { fqcn: exception, message, stacktrace = '' } = described(error)
+  const facts = { topic, partition, offset, group, 'delivery.count': deliveryCount, message, exception, stacktrace }
+  const added = Object.entries(facts).map(([name, fact]) => ({ key: `${PREFIX}${name}`, value: errorText(fact) }))
+  const job = jobIn(record)
+  return { ...job, headers: [...job.headers, ...added] }
+}
+
+/** The record without the headers of a dead letter. */
+export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRecord, 'key' | 'value' | 'headers'> {
+  return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
+}
+
+/** Null if the letter lacks the header. */
+export function factOf(letter: ConsumerRecord, name: 'topic' | 'group' | 'delivery.count' | 'message'): string | null {
+  return letter.headers.findLast(({ key }) => key === `${PREFIX}${name}`)?.value?.toString() ?? null
+}

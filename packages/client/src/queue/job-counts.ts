@@ -1,0 +1,101 @@
+/** Owns counting the jobs of a queue, or the records of any share group, and finding its dead letters. */
+import type { AdminOptions } from '../admin/call.ts'
+import { listGroupOffsets } from '../admin/group-offsets.ts'
+import { listShareOffsets } from '../admin/share-group-offsets.ts'
+import { describeShareRecords } from '../admin/share-records.ts'
+import { describeTopics } from '../admin/topics.ts'
+import type { Client } from '../client.ts'
+import { type GroupPartition, partitionKey } from '../consumer/group/membership.ts'
+import { Coordinator } from '../coordinator.ts'
+import { listOffsets } from '../offsets.ts'
+import { groupSettings } from './queue-setup.ts'
+
+/** The jobs of a queue by state. The brokers are asked one after another, so the numbers of a busy queue are approximate. */
+export interface JobCounts {
+  /** Unfinished, and neither active nor known to be delayed. Until a worker has passed them, transaction markers and aborted jobs count too. */
+  readonly waiting: number
+  /** With a worker: running, or in the backoff after a failed attempt. */
+  readonly active: number
+  /** Not due yet. Brokers know that only of jobs that workers have reached. Null while no worker is connected. */
+  readonly delayed: number | null
+  /** Null if the group has no topic for dead letters. */
+  readonly dead: number | null
+}
+
+export interface OffsetRange extends GroupPartition {
+  readonly from: number
+  /** Exclusive. */
+  readonly until: number
+}
+
+/** Rejects with ProtocolError if there is neither a share group with offsets nor a topic of this name. */
+export async function countJobs(client: Client, queue: string, options: AdminOptions = {}): Promise<JobCounts> {
+  const [{ deadTopic }, offsets, inFlight] = await Promise.all([
+    groupSettings(client, queue, options),
+    listShareOffsets(new Coordinator(client, queue), options),
+    describeShareRecords(client, queue, options),
+  ])
+  const known = new Map(offsets?.map((row) => [partitionKey(row), row]))
+  const ranges = await Promise.all(topicsOf(queue, offsets).map((topic) => rangesOf(client, topic, options)))
+  const unfinished = sum(ranges.flat(), (range) => {
+    const { offset = 0, lag = -1 } = known.get(partitionKey(range)) ?? {}
+    const inLog = Math.max(0, range.until - Math.max(range.from, offset))
+    return lag < 0 ? inLog : Math.min(lag, inLog)
+  })
+  const [active, delayed] = [sum(inFlight, (row) => row.locked), sum(inFlight, (row) => row.delayed)]
+  const dead = deadTopic === null ? null : await deadRanges(client, { queue, deadTopic }, options)
+  return {
+    waiting: Math.max(0, unfinished - active - delayed),
+    active,
+    delayed: inFlight.length === 0 ? null : delayed,
+    dead: dead === null ? null : sum(dead, ({ from, until }) => until - from),
+  }
+}
+
+/** Before its first worker, a group has no offsets. */
+export function topicsOf(queue: string, offsets: readonly GroupPartition[] | null): string[] {
+  const topics = [...new Set(offsets?.map(({ topic }) => topic))]
+  return topics.length === 0 ? [queue] : topics
+}
+
+/** The consumer group whose offsets say which dead letters were sent back, until these are deleted. Also the transactional id for that. */
+export function retryGroupOf(queue: string): string {
+  return `${queue}.retry-dead`
+}
+
+/** The dead letters that have not been sent back. */
+export async function deadRanges(
+  client: Client,
+  { queue, deadTopic }: { readonly queue: string; readonly deadTopic: string },
+  options: AdminOptions,
+): Promise<OffsetRange[]> {
+  // The group is deleted after the letters, so it has to be read before them.
+  const sentBack = await listGroupOffsets(client, retryGroupOf(queue), options)
+  const offsets = new Map(sentBack.map((row) => [partitionKey(row), row.offset]))
+  const ranges = await rangesOf(client, deadTopic, options)
+  return ranges.map((range) => {
+    return { ...range, from: Math.min(range.until, Math.max(range.from, offsets.get(partitionKey(range)) ?? 0)) }
+  })
+}
+
+async function rangesOf(client: Client, topic: string, options: AdminOptions): Promise<OffsetRange[]> {
+  const { error, partitions } = (await describeTopics(client, [topic], options))[0]!
+  if (error !== null) throw error
+  const offsetsAt = (at: 'beginning' | 'end') =>
+    listOffsets(
+      client,
+      partitions.map(({ partition }) => ({ topic, partition, at })),
+      options,
+    )
+  const [beginnings, ends] = [await offsetsAt('beginning'), await offsetsAt('end')]
+  return partitions.map(({ partition }, i) => ({
+    topic,
+    partition,
+    from: beginnings[i]!.offset,
+    until: ends[i]!.offset,
+  }))
+}
+
+function sum<Row>(rows: readonly Row[], countOf: (row: Row) => number): number {
+  return rows.reduce((total, row) => total + countOf(row), 0)
+}

@@ -1,0 +1,126 @@
+/**
+ * Owns what a queue consists of in the cluster: a topic and a share group of its name, and a topic for its dead jobs. It creates what is
+ * missing, and keeps every setting that an operator has made.
+ */
+import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
+import { type ConfigEntry, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '../admin/configs.ts'
+import { createTopics, type NewTopic } from '../admin/topics.ts'
+import type { Client } from '../client.ts'
+import { withRetries } from '../retry.ts'
+
+export interface GroupSettings {
+  /** Null if the group has none. */
+  readonly deadTopic: string | null
+  /** Whether the broker's dead letters have the contents of their records. */
+  readonly copiesRecords: boolean
+  readonly deliveriesMax: number
+}
+
+export interface QueueSettings {
+  readonly deadTopic: string
+  readonly deliveriesMax: number
+  /** Of the jobs. Infinity if there is no limit. */
+  readonly retentionMs: number
+}
+
+type Settings = Readonly<Record<string, string>>
+
+const DEAD_TOPIC = 'errors.deadletterqueue.topic.name'
+const COPIES_RECORDS = 'errors.deadletterqueue.copy.record.enable'
+const DELIVERIES_MAX = 'share.delivery.count.limit'
+const ACCEPTS_DEAD_LETTERS = { 'errors.deadletterqueue.group.enable': 'true' }
+/** Retention also removes unfinished jobs, and Kafka's default of a week is an ordinary delay. */
+const RETENTION_MS = 30 * 24 * 3_600_000
+
+/** Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
+export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 'partitions'>): Promise<QueueSettings> {
+  const { name } = topic
+  const settings = await groupSettings(client, name)
+  const deadTopic = settings.deadTopic ?? `dlq.${name}`
+  await ensureTopic(client, {
+    name: deadTopic,
+    partitions: 1,
+    configs: { ...ACCEPTS_DEAD_LETTERS, 'retention.ms': '-1' },
+  })
+  await setDefaults(client, { type: 'topic', name: deadTopic }, ACCEPTS_DEAD_LETTERS)
+  await setDefaults(
+    client,
+    { type: 'group', name },
+    {
+      'share.auto.offset.reset': 'earliest',
+      'share.isolation.level': 'read_committed',
+      [DEAD_TOPIC]: deadTopic,
+      [COPIES_RECORDS]: 'true',
+    },
+  )
+  // The topic comes last, so that a broker that knows it also knows where the group begins.
+  const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
+  const retentionMs = Number(settingIn(entries, 'retention.ms'))
+  return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }
+}
+
+export async function groupSettings(client: Client, name: string, options: AdminOptions = {}): Promise<GroupSettings> {
+  const entries = await entriesOf(client, { type: 'group', name }, options)
+  return {
+    deadTopic: settingIn(entries, DEAD_TOPIC) || null,
+    copiesRecords: settingIn(entries, COPIES_RECORDS) === 'true',
+    deliveriesMax: Number(settingIn(entries, DELIVERIES_MAX)),
+  }
+}
+
+/** Rejects with ProtocolError if the count exceeds the broker's `group.share.max.delivery.count.limit`. */
+export async function allowDeliveries(client: Client, name: string, count: number): Promise<void> {
+  await set(client, { type: 'group', name }, { [DELIVERIES_MAX]: String(count) })
+}
+
+/** Returns the topic's settings. A broker may learn of a new topic a moment after its creation. */
+async function ensureTopic(client: Client, topic: NewTopic): Promise<readonly ConfigEntry[]> {
+  const resource = { type: 'topic', name: topic.name } as const
+  try {
+    return await entriesOf(client, resource)
+  } catch (error) {
+    if (!isUnknownTopic(error)) throw error
+  }
+  const { error } = (await createTopics(client, [topic]))[0]!
+  if (error !== null && error.error !== 'TOPIC_ALREADY_EXISTS') throw error
+  return await knownEntriesOf(client, resource)
+}
+
+async function setDefaults(client: Client, resource: ConfigResource, defaults: Settings): Promise<void> {
+  const entries = await knownEntriesOf(client, resource)
+  const isSet = (name: string): boolean =>
+    entries.some((entry) => entry.name === name && entry.source === resource.type && entry.value !== '')
+  const missing = Object.entries(defaults).filter(([name]) => !isSet(name))
+  if (missing.length > 0) await set(client, resource, Object.fromEntries(missing))
+}
+
+async function set(client: Client, resource: ConfigResource, settings: Settings): Promise<void> {
+  const changes = Object.entries(settings).map(([name, value]) => ({ name, operation: 'set', value }) as const)
+  const { error } = (await incrementalAlterConfigs(client, [{ resource, changes }]))[0]!
+  if (error !== null) throw error
+}
+
+async function knownEntriesOf(client: Client, resource: ConfigResource): Promise<readonly ConfigEntry[]> {
+  const { backoff, ports } = client
+  const retries = { backoff, ports, timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isUnknownTopic }
+  return await withRetries(() => entriesOf(client, resource), retries)
+}
+
+async function entriesOf(
+  client: Client,
+  resource: ConfigResource,
+  options: AdminOptions = {},
+): Promise<readonly ConfigEntry[]> {
+  const { error, entries } = (await describeConfigs(client, [resource], options))[0]!
+  if (error !== null) throw error
+  return entries
+}
+
+function settingIn(entries: readonly ConfigEntry[], name: string): string | null {
+  return entries.find((entry) => entry.name === name)?.value ?? null
+}
+
+function isUnknownTopic(error: unknown): boolean {
+  return error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION'
+}

@@ -1,0 +1,140 @@
+/**
+ * Owns moving dead letters back to their topics. One transaction adds the jobs and commits the offsets after their letters, so each goes
+ * back once, also after a crash or beside a second call. Only letters below committed offsets are deleted. Without the deletion they would go
+ * back again when the offsets expire.
+ */
+import { abortOf } from '../abort.ts'
+import { deleteGroups } from '../admin/groups.ts'
+import { deleteRecords } from '../admin/records.ts'
+import { listShareOffsets } from '../admin/share-group-offsets.ts'
+import type { Client } from '../client.ts'
+import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
+import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
+import { Coordinator } from '../coordinator.ts'
+import { UsageError } from '../errors.ts'
+import { checkOptions } from '../option-names.ts'
+import { Producer } from '../producer/producer.ts'
+import { sizeOf } from '../producer/producer-record.ts'
+import { factOf, jobIn } from './dead-job.ts'
+import { deadRanges, type OffsetRange, retryGroupOf, topicsOf } from './job-counts.ts'
+import { groupSettings } from './queue-setup.ts'
+
+export interface RetryDeadOptions {
+  /** Only so many dead letters, the oldest of each partition first. All when left out. */
+  readonly countMax?: number
+  /** Ends the call with the signal's reason. Jobs that were moved until then stay in the queue. */
+  readonly signal?: AbortSignal
+}
+
+/** The result of `queue.retryDead`. */
+export interface RetriedJobs {
+  readonly retried: number
+  /** Letters that stay dead, because they have no value or name no topic of the queue. */
+  readonly kept: number
+}
+
+/** Of one transaction. */
+const LETTERS_MAX = 1_000
+const BYTES_MAX = 8 * 1024 * 1024
+
+/** Rejects with RangeError if the group's dead letters cannot be sent back. */
+export async function retryDeadJobs(
+  client: Client,
+  queue: string,
+  options: RetryDeadOptions = {},
+): Promise<RetriedJobs> {
+  checkOptions('Queue.retryDead', options)
+  const { countMax = Number.MAX_SAFE_INTEGER } = options
+  if (!Number.isSafeInteger(countMax) || countMax < 1)
+    throw new RangeError(`Cannot retry ${countMax} dead jobs: give a whole number from 1 on`)
+  const abort = abortOf(options)
+  const { deadTopic, copiesRecords } = await groupSettings(client, queue, abort)
+  if (deadTopic === null || !copiesRecords) {
+    const settings = 'errors.deadletterqueue.topic.name and errors.deadletterqueue.copy.record.enable=true'
+    throw new UsageError(`Cannot retry the dead jobs of "${queue}": the group needs the settings ${settings}`)
+  }
+  const topics = topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))
+  await using mover = new Mover(client, { queue, topics })
+  const ranges = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
+  for (const range of ranges) {
+    const left = countMax - mover.retried - mover.kept
+    const beforeOffset = await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
+    const deletion = { topic: deadTopic, partition: range.partition, beforeOffset }
+    const { error } = (await deleteRecords(client, [deletion], abort))[0]!
+    if (error !== null) throw error
+  }
+  // Its lag would look like that of a stopped consumer. If it stays, it does no other harm.
+  await deleteGroups(client, [retryGroupOf(queue)], abort)
+  return { retried: mover.retried, kept: mover.kept }
+}
+
+class Mover {
+  retried = 0
+  kept = 0
+  readonly #client: Client
+  readonly #queue: string
+  readonly #topics: readonly string[]
+  readonly #transactional: Producer
+  /** A transaction would leave a marker among the dead letters, which would count as one. */
+  readonly #plain: Producer
+
+  constructor(client: Client, { queue, topics }: { queue: string; topics: readonly string[] }) {
+    this.#client = client
+    this.#queue = queue
+    this.#topics = topics
+    // The topics decide what is too large.
+    const options = { autoCreateTopics: false, recordBytesMax: BYTES_MAX }
+    this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
+    this.#plain = new Producer(client, options)
+  }
+
+  /** Calls `read` when no earlier call can commit any more. */
+  async fenceOthers<T>(read: () => Promise<T>): Promise<T> {
+    return await this.#transactional.transaction(read)
+  }
+
+  /** Returns the committed offset. */
+  async move(range: OffsetRange, abort: { signal?: AbortSignal }): Promise<number> {
+    let committed = range.from
+    if (range.from === range.until) return committed
+    await using reader = await AssignedConsumer.open(this.#client, { assignments: [range] }, abort)
+    let [letters, bytes]: [ConsumerRecord[], number] = [[], 0]
+    for await (const letter of reader.records(abort)) {
+      letters.push(letter)
+      bytes += sizeOf({ ...jobIn(letter), headers: letter.headers })
+      if (letters.length < LETTERS_MAX && bytes < BYTES_MAX) continue
+      committed = await this.#commit(letters)
+      ;[letters, bytes] = [[], 0]
+    }
+    return letters.length === 0 ? committed : await this.#commit(letters)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all([this.#transactional.close(), this.#plain.close()])
+  }
+
+  async #commit(letters: readonly ConsumerRecord[]): Promise<number> {
+    const { topic, partition, offset: last } = letters.at(-1)!
+    const other = letters.map((letter) => factOf(letter, 'group') ?? this.#queue).find((name) => name !== this.#queue)
+    if (other !== undefined) {
+      const reason = `"${topic}" also has dead letters of group "${other}"; give each group its own topic`
+      throw new UsageError(`Cannot retry the dead jobs of "${this.#queue}": ${reason}`)
+    }
+    const isJob = (letter: ConsumerRecord): boolean =>
+      letter.value !== null && this.#topics.includes(factOf(letter, 'topic') ?? '')
+    const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isJob(letter) ? 'jobs' : 'others'))
+    // They are appended again, because their first copies are about to be deleted.
+    await this.#plain.sendBatch(
+      topic,
+      others.map(({ key, value, headers }) => ({ partition, key, value, headers })),
+    )
+    await this.#transactional.transaction(async (transaction) => {
+      for (const letter of jobs) void transaction.send(factOf(letter, 'topic')!, jobIn(letter))
+      const offsets = [{ topic, partition, offset: last + 1 }]
+      await transaction.sendOffsets({ group: retryGroupOf(this.#queue), offsets })
+    })
+    this.retried += jobs.length
+    this.kept += others.length
+    return last + 1
+  }
+}

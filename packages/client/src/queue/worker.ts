@@ -1,0 +1,210 @@
+/**
+ * Owns one call of `Queue.work`: the attempts of a job, its timeout, and its dead letter. Locks, backoff and concurrency are those of a
+ * ShareConsumer.
+ *
+ * A job is accepted only after its handler has returned or its dead letter is stored. If the worker cannot store the letter, it rejects the
+ * job, and the broker writes one without the error.
+ */
+import type { RecordHeader } from '@ottla/protocol/records/record.ts'
+import { unlessAborted } from '../abort.ts'
+import type { Client } from '../client.ts'
+import { messageOf } from '../consumer/group/dead-letters.ts'
+import type { ShareRecord } from '../consumer/share/share-record.ts'
+import { ShareConsumer } from '../consumer/share-consumer.ts'
+import { DisposedError } from '../errors.ts'
+import { checkOptions } from '../option-names.ts'
+import type { Producer } from '../producer/producer.ts'
+import { type Backoff, backoffMs } from '../retry.ts'
+import type { DecodedRecord } from '../typed-topic.ts'
+import { letterOf } from './dead-job.ts'
+
+/** What the handler of a queue gets. */
+export interface Job<Value> {
+  readonly value: Value
+  readonly headers: readonly RecordHeader[]
+  /** With `offset`, it identifies the job in its queue, as in the result of `add`. */
+  readonly partition: number
+  readonly offset: number
+  /** When the job was added, in ms since 1970. */
+  readonly timestampMs: number
+  /** From 1. A delivery to a worker that crashed counts too. */
+  readonly attempt: number
+  /** Aborts after `timeoutMs`, or when the job's lock is lost. Another worker may then get the job, so the handler should stop. */
+  readonly signal: AbortSignal
+}
+
+export interface WorkOptions {
+  /** How many handlers run at the same time. 1 when left out. */
+  readonly concurrency?: number
+  /**
+   * A job whose handler fails at this attempt is dead. When left out: the group's `share.delivery.count.limit`, 5 by default. A larger number
+   * raises that setting, up to the broker's `group.share.max.delivery.count.limit`, 10 by default.
+   */
+  readonly attempts?: number
+  /**
+   * The pause before the second attempt, and the longest one, in ms. It doubles with each attempt, and varies by 20 %. From 1,000 to 60,000
+   * when left out. Other jobs run meanwhile. A worker that stops ends its pauses.
+   */
+  readonly backoff?: Backoff
+  /** After this time in ms, `job.signal` aborts and the attempt has failed, also if the handler continues. No limit when left out. */
+  readonly timeoutMs?: number
+  /** Ends the call with the signal's reason, once the running handlers have ended. */
+  readonly signal?: AbortSignal
+}
+
+export interface WorkerParts<Value> {
+  readonly client: Client
+  readonly producer: Producer
+  readonly queue: string
+  readonly deadTopic: string
+  readonly decode: (record: ShareRecord) => Decoding<Value> | Promise<Decoding<Value>>
+  readonly handler: (job: Job<Value>) => unknown
+}
+
+type Decoding<Value> = DecodedRecord<unknown, Value>
+
+const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
+/** Only handlers that take microseconds get so many: see ShareConsumerOptions.recordsMax. */
+const RECORDS_MAX = 500
+/** How long `kafka.close` waits for running handlers. Kubernetes kills a pod after 30 s by default. */
+const CLOSE_MS_MAX = 20_000
+/** Node's timers fire at once beyond it. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+/** Throws TypeError or RangeError. */
+export function checkWorkOptions(options: WorkOptions): void {
+  checkOptions('Queue.work', options)
+  const { concurrency = 1, attempts = 1, backoff = BACKOFF, timeoutMs = 1 } = options
+  for (const [name, count] of Object.entries({ concurrency, attempts })) {
+    if (!Number.isSafeInteger(count) || count < 1)
+      throw new RangeError(`Cannot work with ${name} ${count}: give a whole number from 1 on`)
+  }
+  // With jitter, a pause is longer than `maxMs`.
+  const isPause = (ms: number): boolean => Number.isFinite(ms) && ms >= 0 && ms <= TIMER_MS_MAX / 2
+  if (!isPause(backoff?.firstMs) || !isPause(backoff.maxMs))
+    throw new RangeError('Cannot work with this backoff: give { firstMs, maxMs }, each from 0 ms to 12 days')
+  if (!Number.isFinite(timeoutMs) || timeoutMs <= 0 || timeoutMs > TIMER_MS_MAX)
+    throw new RangeError(`Cannot work with timeoutMs ${timeoutMs}: give a number from 1 to ${TIMER_MS_MAX}`)
+}
+
+export class Worker<Value> {
+  readonly #parts: WorkerParts<Value>
+  readonly #options: WorkOptions & { readonly attempts: number }
+  readonly #consumer: ShareConsumer
+  readonly #closing = new AbortController()
+  /** Ends the wait for running handlers. */
+  readonly #abandoning = new AbortController()
+  /** Settles when the worker has left its group. */
+  readonly ended: Promise<void>
+
+  constructor(parts: WorkerParts<Value>, options: WorkOptions & { readonly attempts: number }) {
+    this.#parts = parts
+    this.#options = options
+    const { client, queue } = parts
+    this.#consumer = ShareConsumer.join(client, { group: queue, topics: [queue], recordsMax: RECORDS_MAX })
+    // `kafka.close` must not make the consumer leave while handlers run.
+    client.parts.delete(this.#consumer)
+    client.parts.add(this)
+    this.ended = this.#run()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const reason = new DisposedError('consumer')
+    this.#closing.abort(reason)
+    const timer = this.#parts.client.ports.timers.after(CLOSE_MS_MAX, () => this.#abandoning.abort(reason))
+    // The caller of `work` gets the error.
+    await this.ended.catch(() => {})
+    timer.cancel()
+  }
+
+  async #run(): Promise<void> {
+    const { client } = this.#parts
+    const { concurrency = 1, backoff = BACKOFF, signal } = this.#options
+    const closing = this.#closing.signal
+    const handle = (record: ShareRecord): Promise<void> => this.#handle(record)
+    const handling = this.#consumer.forEach(handle, {
+      concurrency,
+      backoffMs: (attempt) => backoffMs(attempt, { backoff, random: client.ports.random }),
+      signal: signal === undefined ? closing : AbortSignal.any([closing, signal]),
+    })
+    try {
+      await unlessAborted(handling, this.#abandoning.signal)
+    } catch (error) {
+      if (!closing.aborted || error !== closing.reason) throw error
+    } finally {
+      await this.#consumer.leave()
+      client.parts.delete(this)
+    }
+  }
+
+  /** If it rejects, the job is released after its backoff. */
+  async #handle(record: ShareRecord): Promise<void> {
+    let isLast = record.deliveryCount >= this.#options.attempts
+    try {
+      const { error, value } = await this.#parts.decode(record)
+      // No other attempt would decode it.
+      isLast ||= error !== null || record.value === null
+      if (error !== null) throw error
+      if (record.value === null) throw new TypeError('The job has no value')
+      await this.#attempt(record, value as Value)
+    } catch (error) {
+      // Without the lock, the job is up to the broker and its next worker.
+      if (!isLast || record.signal.aborted) throw error
+      await this.#deadLetter(record, error)
+    }
+  }
+
+  async #attempt(record: ShareRecord, value: Value): Promise<void> {
+    const { client, handler } = this.#parts
+    const { timeoutMs } = this.#options
+    if (timeoutMs === undefined) return void (await handler(new DeliveredJob(record, { value, timeout: null })))
+    const timeout = new AbortController()
+    const timer = client.ports.timers.after(timeoutMs, () =>
+      timeout.abort(new DOMException(`The job has not finished within ${timeoutMs} ms`, 'TimeoutError')),
+    )
+    try {
+      const job = new DeliveredJob(record, { value, timeout: timeout.signal })
+      await unlessAborted(Promise.resolve(handler(job)), timeout.signal)
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  async #deadLetter(record: ShareRecord, cause: unknown): Promise<void> {
+    const { client, producer, queue, deadTopic } = this.#parts
+    const { partition, offset } = record
+    const error = cause instanceof Error ? cause : new Error(messageOf(cause))
+    client.events.tell({ type: 'job-dead', queue, partition, offset, error })
+    await producer.send(deadTopic, letterOf(record, { group: queue, error: cause })).catch(() => record.reject())
+  }
+}
+
+class DeliveredJob<Value> implements Job<Value> {
+  readonly value: Value
+  readonly headers: readonly RecordHeader[]
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
+  readonly attempt: number
+  readonly #record: ShareRecord
+  readonly #timeout: AbortSignal | null
+  /** Few handlers use the signal, so it is created on demand. */
+  #signal: AbortSignal | null = null
+
+  constructor(record: ShareRecord, { value, timeout }: { value: Value; timeout: AbortSignal | null }) {
+    this.value = value
+    this.headers = record.headers
+    this.partition = record.partition
+    this.offset = record.offset
+    this.timestampMs = record.timestampMs
+    this.attempt = record.deliveryCount
+    this.#record = record
+    this.#timeout = timeout
+  }
+
+  get signal(): AbortSignal {
+    const { signal } = this.#record
+    this.#signal ??= this.#timeout === null ? signal : AbortSignal.any([signal, this.#timeout])
+    return this.#signal
+  }
+}

@@ -1,0 +1,52 @@
+/** The jobs of a share group by state, and sending its dead ones back. */
+import { h, type JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { JobCounts, RetriedJobs } from '../api.ts'
+import { askJson } from './api-client.ts'
+import { ChangeButton, ChangeDialog } from './change-dialog.ts'
+import { addressOf, apiPath, useConsole } from './console-context.ts'
+import { useData } from './data.ts'
+import { ottlaCommand } from './format.ts'
+
+const JOBS_EVERY_MS = 3_000
+const STATES = ['waiting', 'active', 'delayed', 'dead'] as const
+
+/** Empty for a group without topics, and for a user who may not read its settings. */
+export function Jobs({ name }: { name: string }): JSX.Element | null {
+  const { t, format } = useConsole()
+  const { data: counts, reload } = useData<JobCounts>(apiPath('groups', name, 'jobs'), JOBS_EVERY_MS)
+  const [isOpen, setOpen] = useState(false)
+  if (counts === null) return null
+  const { dead, deadTopic } = counts
+  const count = (state: (typeof STATES)[number]): JSX.Element | string =>
+    state === 'dead' && deadTopic !== null
+      ? h('a', { href: addressOf(['topics', deadTopic]) }, format.count(dead))
+      : format.count(counts[state])
+  const run = async (): Promise<string> => {
+    const { retried, kept } = await askJson<RetriedJobs>(apiPath('groups', name, 'jobs', 'retry'), { method: 'POST' })
+    reload()
+    return t.deadRetried(retried, kept)
+  }
+  const dialog = { title: t.retryDead, action: t.retryDead, command: ottlaCommand('queue retry', name), run }
+  return h(
+    'section',
+    { class: 'jobs' },
+    h('h2', null, t.jobs),
+    h(
+      'dl',
+      { class: 'facts' },
+      STATES.map((state) =>
+        h(
+          'div',
+          { key: state },
+          h('dt', { title: t.jobStatesExplained[state] }, t.jobStates[state]),
+          h('dd', null, count(state)),
+        ),
+      ),
+    ),
+    (dead ?? 0) > 0 ? h(ChangeButton, { title: t.retryDead, onClick: () => setOpen(true) }) : null,
+    isOpen && deadTopic !== null
+      ? h(ChangeDialog, { ...dialog, onClose: () => setOpen(false) }, h('p', null, t.retryDeadExplained(deadTopic)))
+      : null,
+  )
+}
