@@ -188,6 +188,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'queues-bullmq',
+    path: 'queues/beside-bullmq.ts',
+    usage: '[--seconds 4] [--jobs 200000] [--concurrency 1,50] [--handler-ms 0]',
+    summary: 'The throughput and latency of job queues on Ottla, and of BullMQ on Redis',
+    needs: ['redis-server'],
+    duration: '2 min',
+  },
+  {
     name: 'queues-compare',
     path: 'queues/run.ts',
     usage: '[--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME…]',

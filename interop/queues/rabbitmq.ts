@@ -3,13 +3,12 @@
  * installed into a cache outside the repository.
  */
 import { spawn } from 'node:child_process'
-import { existsSync, mkdirSync } from 'node:fs'
-import { createRequire } from 'node:module'
-import { homedir } from 'node:os'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { freePorts } from '../etcd/etcd-process.ts'
-import { run, succeed } from '../processes.ts'
+import { run } from '../processes.ts'
+import { installedModule } from './installed-module.ts'
 import type { JobQueue, QueueServer } from './job-queue.ts'
 import { TAKEN_MAX } from './kafka-queue.ts'
 
@@ -42,7 +41,7 @@ interface Amqp {
 export type QueueType = 'classic' | 'quorum'
 
 export async function startRabbitMq(directory: string, type: QueueType): Promise<QueueServer> {
-  const amqp = await installedClient()
+  const amqp = await installedModule<Amqp>(CLIENT, { version: CLIENT_VERSION })
   const [port, distributionPort, epmdPort] = await freePorts(3)
   const data = join(directory, 'rabbitmq')
   mkdirSync(data)
@@ -119,14 +118,4 @@ async function rabbitQueue(
       await Promise.all(connections.map((connection) => connection.close()))
     },
   }
-}
-
-async function installedClient(): Promise<Amqp> {
-  const cache = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache')
-  const place = join(cache, 'ottla', `${CLIENT}-${CLIENT_VERSION}`)
-  if (!existsSync(join(place, 'node_modules', CLIENT))) {
-    mkdirSync(place, { recursive: true })
-    await succeed('npm', ['install', '--prefix', place, '--no-audit', '--no-fund', `${CLIENT}@${CLIENT_VERSION}`])
-  }
-  return createRequire(join(place, 'package.json'))(CLIENT) as Amqp
 }
