@@ -45,8 +45,8 @@ export class GroupConsumer {
   /** For the next member, if an error ends this one. */
   #joining: GroupMemberOptions
   #member: GroupMember
-  /** Of the latest call of `subscribe`. An earlier one that ends later has no effect. */
-  #wantedTopics: readonly string[] | null = null
+  /** Calls of `subscribe` take effect one after another, so that a later one does not move the end that an earlier one has found. */
+  #subscribing: Promise<void> = Promise.resolve()
   #hasLeft = false
   readonly #share: EventLoopShare
   readonly #batchSize: BatchSize
@@ -201,19 +201,14 @@ export class GroupConsumer {
    * topics then stay as they were.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
-    const { client, options, atStart } = this.#joining
-    const { topics: before, pattern, group, isolation = 'read_uncommitted' } = options
+    const { pattern, group } = this.#joining.options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
     if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: give the topics as ['NAME', …]")
     const wanted = [...topics]
-    this.#wantedTopics = wanted
-    const added = wanted.filter((topic) => before?.includes(topic) !== true)
-    // A topic counts as subscribed only when its end is known. Otherwise it would be read from its beginning.
-    if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
-    if (this.#wantedTopics !== wanted) return
-    this.#joining = { ...this.#joining, options: { ...options, topics: wanted } }
-    this.#member.subscribe(wanted)
+    const subscribing = this.#subscribing.then(() => this.#subscribe(wanted))
+    this.#subscribing = subscribing.catch(() => {})
+    await subscribing
   }
 
   /** The partitions that are paused. */
@@ -285,6 +280,16 @@ export class GroupConsumer {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave()
+  }
+
+  async #subscribe(topics: readonly string[]): Promise<void> {
+    const { client, options, atStart } = this.#joining
+    const { topics: before, isolation = 'read_uncommitted' } = options
+    const added = topics.filter((topic) => before?.includes(topic) !== true)
+    // A topic counts as subscribed only when its end is known. Otherwise it would be read from its beginning.
+    if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
+    this.#joining = { ...this.#joining, options: { ...options, topics } }
+    this.#member.subscribe(topics)
   }
 
   /** The member that reads. If an error has ended the last one, another one joins, as in Kafka with the next `poll`. */

@@ -7,7 +7,7 @@ import { metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
 import { END, nextWorld, places, take } from './group-world.ts'
 
 /** The member has joined, and has no partitions until `assign`. */
-async function unassigned({ endOffset }: { endOffset: number }) {
+async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; topics?: string[] }) {
   const it = await nextWorld()
   const log = { endOffset, delayMs: 0 }
   it.broker.on(ListOffsets, async ({ topics }) => {
@@ -18,7 +18,7 @@ async function unassigned({ endOffset }: { endOffset: number }) {
     return { topics: topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(rowOf) })) }
   })
   it.script.assigned = places()
-  const consumer = await it.join({ from: 'end', autoCommit: false })
+  const consumer = await it.join({ topics, from: 'end', autoCommit: false })
   const assign = (...partitions: number[]): void => {
     it.script.next = () => ({ assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } })
   }
@@ -110,4 +110,18 @@ test('a subscribe that is repeated after a failure begins at the end of the new 
   await settled(it.time, consumer.ready(), 5000)
   assert.deepEqual(consumer.assignment, [{ topic: 't', partition: 0, offset: END }])
   await settled(it.time, consumer.leave(), 1000)
+})
+
+test('a record that is sent after the first of two overlapping subscribes is delivered', async () => {
+  const it = await unassigned({ endOffset: 2, topics: [] })
+  it.log.delayMs = 100
+  const first = it.consumer.subscribe(['t']).then(() => {
+    it.log.endOffset = END
+  })
+  await it.time.run(50)
+  await settled(it.time, Promise.all([first, it.consumer.subscribe(['t'])]), 1000)
+  it.assign(0)
+  await settled(it.time, it.consumer.ready(), 5000)
+  assert.deepEqual(it.consumer.assignment, [{ topic: 't', partition: 0, offset: 2 }])
+  await settled(it.time, it.consumer.leave(), 1000)
 })
