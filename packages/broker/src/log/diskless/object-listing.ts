@@ -1,6 +1,7 @@
 /** Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have made are ignored. */
 import type { Uuid } from '@ottla/protocol/wire.ts'
 import type { TimedStore } from '../remote/timed-store.ts'
+import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
 import { type ObjectName, objectPrefix, parseObjectKey, writerPrefix } from './reference.ts'
 
 export interface ObjectListingOptions {
@@ -28,15 +29,8 @@ export class ObjectListing {
   /** The brokers that have objects. Takes one request for each. */
   async brokerIds(): Promise<number[]> {
     const { store, clusterId } = this.#options
-    const root = objectPrefix(clusterId())
-    const ids: number[] = []
-    for (let after = root; ; ) {
-      const page = await store.list(root, { after })
-      if (page.length === 0) return ids
-      const [first] = page.flatMap(({ key }) => parseObjectKey(clusterId(), key) ?? [])
-      if (first !== undefined) ids.push(first.brokerId)
-      after = first === undefined ? page.at(-1)!.key : afterAll(objectPrefix(clusterId(), first.brokerId))
-    }
+    const folders = await Array.fromAsync(foldersIn(store, objectPrefix(clusterId())))
+    return folders.filter((name) => /^(0|[1-9]\d{0,9})$/.test(name)).map(Number)
   }
 
   /** The caller's own objects are skipped, not counted: they are most of the objects. */
@@ -57,7 +51,7 @@ export class ObjectListing {
         if (name === null) continue
         if (isOwn(name.writer)) {
           hasOwn = true
-          after = afterAll(writerPrefix(clusterId(), name))
+          after = afterFolder(writerPrefix(clusterId(), name))
           continue
         }
         const { objects = 0, bytes = 0 } = others.get(name.writer) ?? {}
@@ -88,9 +82,4 @@ export class ObjectListing {
       after = page.at(-1)?.key ?? after
     }
   }
-}
-
-/** Sorts after all keys with the prefix, which ends with a slash: "0" is the next character. */
-function afterAll(prefix: string): string {
-  return `${prefix.slice(0, -1)}0`
 }

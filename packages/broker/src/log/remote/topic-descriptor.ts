@@ -24,6 +24,8 @@ export interface TopicDescriptor {
 }
 
 export const DESCRIPTOR_NAME = 'topic.json'
+/** In the folder of a topic that `ottla bucket attach` has copied (bucket/staging.ts). */
+export const ORIGIN_NAME = 'attach.json'
 const VERSION = 1
 const BYTES_MAX = 4 * 1024 * 1024
 
@@ -72,8 +74,15 @@ export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string
     const [name, below] = first.key.slice(prefix.length).split('/')
     const folder = `${prefix}${name}/`
     if (below !== undefined && !after.startsWith(folder)) yield name!
-    // This bound lies inside the folder. SeaweedFS skips a whole folder whose name is the bound, and "10" is the first key after "1/…".
-    const last = `${folder}~`
+    const last = afterFolder(folder)
     after = below === undefined || first.key > last ? first.key : last
   }
+}
+
+/**
+ * Sorts after all valid keys in the folder, which ends with a slash. The bound lies inside the folder: SeaweedFS skips a whole folder whose
+ * name is the bound, and "10" is the first key after "1/…".
+ */
+export function afterFolder(folder: string): string {
+  return `${folder}~`
 }
