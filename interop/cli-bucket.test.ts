@@ -1,8 +1,9 @@
 /** `ottla bucket` with a directory as the object store: its output, its exit codes, and what it rejects. */
 import assert from 'node:assert/strict'
-import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin.ts'
+import { createTopics, deleteTopics, listOffsets } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
@@ -11,12 +12,13 @@ import { waitUntil } from './groups/wait-until.ts'
 import { ottlaAt } from './ottla-command.ts'
 import { TempDirectory } from './temp-directory.ts'
 
-function startOn(objects: string, dataDir: string): Promise<BrokerProcess> {
+function startOn(objects: string, dataDir: string, more: readonly string[] = []): Promise<BrokerProcess> {
   mkdirSync(objects)
   const settings = [
     'remote.log.storage.system.enable=true',
     `object.store=file://${objects}`,
     'remote.log.manager.task.interval.ms=100',
+    ...more,
   ]
   return BrokerProcess.start({ dataDir, args: settings.flatMap((setting) => ['--set', setting]) })
 }
@@ -90,4 +92,36 @@ test('a damaged object store without names is verified, rebuilt, and attached fr
   // A topic that exists is not attached yet if its leader cannot find its records.
   for (const path of globSync(directory.of('new/*/*/0/manifest.ndjson'))) writeFileSync(path, '{')
   assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
+})
+
+test('a repeated attach deletes the placeholder of an empty partition, and does not reuse the id of a deleted topic', async () => {
+  using directory = new TempDirectory('bucket')
+  const folder = directory.of(`old/lost/${'A'.repeat(22)}/0`)
+  mkdirSync(folder, { recursive: true })
+  const manifest = { version: 1, write: 'w', leaderEpoch: 0, startOffset: 4, segments: 0 }
+  writeFileSync(`${folder}/manifest.ndjson`, `${JSON.stringify(manifest)}\n`)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'), [
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found=true',
+  ])
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  const ottla = ottlaAt(broker.bootstrap)
+  const stores = [`file://${directory.of('new')}`, '--from', `file://${directory.of('old')}`]
+  const attach = ['bucket', 'attach', ...stores, '--topic', 'A'.repeat(22), '--as', 'empty', '--partitions', '1']
+  await ottla(['acl', 'add', 'User:ANONYMOUS', '--topic', 'empty', '--allow', 'create,describe'])
+  assert.match(await ottla(attach, { code: 6 }), /Cannot delete records of "empty-0"/)
+  await ottla(['acl', 'remove', 'User:ANONYMOUS'])
+  assert.match(await ottla(attach), /already attached.*\n.*no records, next offset 4/)
+  const [start] = await listOffsets(client, [{ topic: 'empty', partition: 0, at: 'beginning' }])
+  assert.equal(start!.offset, 4)
+
+  // As if the topic was deleted before the controller wrote its descriptor, and the sweep had not run yet.
+  const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]
+  const content = readFileSync(origin)
+  await deleteTopics(client, ['empty'])
+  await waitUntil('the sweep', async () => (existsSync(dirname(origin)) ? { missing: 'deletion' } : { found: true }))
+  mkdirSync(dirname(origin), { recursive: true })
+  writeFileSync(origin, content)
+  await ottla(attach)
+  assert.equal(existsSync(`${dirname(origin)}/0`), false)
 })

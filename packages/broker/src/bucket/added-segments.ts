@@ -1,7 +1,7 @@
 /** The small segments that the bucket commands add to a partition: in place of lost offsets, and for the end of transactions. */
 import { bytesSource } from '@ottla/base/objects/object-store.ts'
 import { randomUuid } from '@ottla/base/random.ts'
-import { emptiedBatch } from '@ottla/protocol/records/batch.ts'
+import { BATCH_OVERHEAD, emptiedBatch } from '@ottla/protocol/records/batch.ts'
 import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
 import { isSnapshot, storedProducers } from '../log/producers/producer-state.ts'
 import { segmentName } from '../log/remote/object-names.ts'
@@ -32,6 +32,11 @@ export function fillerFor(
   const leaderEpoch = Math.max(before ? writerEpochOf(before) : 0, epochs.at(-1)?.epoch ?? 0)
   const entry = { ...range, epochs, retentionTimeMs: (before ?? lost)?.retentionTimeMs ?? 0 }
   return segmentOf(emptiedBatch(batch), { ...entry, leaderEpoch, random: randomUuid(random) })
+}
+
+/** Whether the segment has one offset and no record, like the filler of a partition whose records have all expired. */
+export function isPlaceholder({ startOffset, endOffset, sizes }: RemoteSegment): boolean {
+  return endOffset === startOffset + 1 && sizes.log === BATCH_OVERHEAD
 }
 
 /**

@@ -1,6 +1,7 @@
 /** What `ottla bucket` finds in, and does to, the objects that a whole broker has written. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { seededRandom } from '@ottla/base/random.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
@@ -8,13 +9,16 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { batchBaseOffset, batchesIn, batchRecordCount, endOffsetOf } from '@ottla/protocol/records/batch.ts'
 import { segmentName } from '../log/remote/object-names.ts'
 import { segmentsBelow, segmentsFrom } from '../log/remote/remote-segments.ts'
+import { DeletedTopics } from '../partition/remote/deleted-topics.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 import { openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 import { manifestsIn, objectPart } from './access.ts'
 import {
   ATTACHMENT,
+  assertNotSwept,
   type BucketAccess,
+  claimTopic,
   formatAttachment,
   listClusters,
   listTopics,
@@ -23,6 +27,7 @@ import {
   quarantinedRecords,
   type RecoveredPartition,
   readPartition,
+  readPartitions,
   rebuildManifest,
   recoverPartition,
   stagedTopics,
@@ -276,6 +281,52 @@ test('an interrupted copy continues, changes nothing in its source, and starts w
   const reused = batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 5 })
   assert.equal((await produceOne(client, reused, { topic: 'copy' })).baseOffset, 6)
   await assert.rejects(attach(bucket, await bucket.recover()), /a broker already uses it/)
+})
+
+test('a partition that a listing omits is found by its manifest', async (t) => {
+  await using bucket = await filled()
+  t.mock.method(bucket.store, 'list', async () => [])
+  assert.deepEqual(await readPartitions(bucket.access, bucket.place), [0])
+})
+
+test('an object with a corrupt batch is not copied, also by a second attempt', async () => {
+  await using bucket = await filled()
+  const flipped = await bucket.content(bucket.keyOf(3))
+  flipped[100]! ^= 1
+  await bucket.store.put(bucket.keyOf(3), bytesSource(flipped))
+  await assert.rejects(attach(bucket, await bucket.recover()), /the batch at byte 0 is corrupt/)
+  await assert.rejects(attach(bucket, await bucket.recover()), /the batch at byte 0 is corrupt/)
+})
+
+test('an id is claimed once, and not after the sweep of unknown topics has deleted any object of its copy', async () => {
+  await using bucket = await filled()
+  const { access, store } = bucket
+  const { clusterId } = bucket.place
+  const topic = await stageTopic(access, { clusterId, origin: 'test' })
+  await stagePartition(access, { source: access, recovered: await bucket.recover(), topic, partition: 0 })
+  await claimTopic(access, topic)
+  await assert.rejects(claimTopic(access, topic), /another attach/)
+  let nowMs = 0
+  const interrupted: ObjectStore['delete'] = async (keys) => {
+    await store.delete(keys.slice(0, 1))
+    if (keys.length > 1) throw new ObjectStoreError('Down', 'unavailable')
+  }
+  const deleted = new DeletedTopics({
+    store: { list: (prefix, options) => store.list(prefix, options), delete: interrupted },
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    logger: new MemoryLogger(),
+    image: () => ({ clusterId, topicsById: new Map() }),
+    hasTopic: async (id) => id !== topic.topicId,
+  })
+  await deleted.sweep(() => false)
+  await assertNotSwept(access, topic)
+  nowMs = 3 * 24 * 3_600_000
+  await assert.rejects(
+    deleted.sweep(() => false),
+    /Down/,
+  )
+  await assert.rejects(claimTopic(access, topic), /deleted the copy/)
+  await assert.rejects(assertNotSwept(access, topic), /deleted the copy/)
 })
 
 test('a partition whose records were all deleted keeps its next offset', async () => {

@@ -26,11 +26,18 @@ type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 
 const ATTEMPTS_MAX = 5
 
-/** The partitions that have objects, in order. */
-export async function readPartitions({ store }: BucketAccess, { clusterId, topicId }: Topic): Promise<number[]> {
-  const folders = await Array.fromAsync(foldersIn(store, `${clusterId}/${topicId}/`))
-  const indexes = folders.filter((name) => /^(0|[1-9]\d{0,8})$/.test(name)).map(Number)
-  return indexes.sort((left, right) => left - right)
+/** The partitions that have objects, in order. A listing alone does not prove that a partition of the descriptor has none. */
+export async function readPartitions(
+  access: BucketAccess,
+  { clusterId, topicId, descriptor }: Topic & Partial<Pick<StoredTopic, 'descriptor'>>,
+): Promise<number[]> {
+  const prefix = `${clusterId}/${topicId}/`
+  const folders = await Array.fromAsync(foldersIn(access.store, prefix))
+  const indexes = new Set(folders.filter((name) => /^(0|[1-9]\d{0,8})$/.test(name)).map(Number))
+  for (let index = 0; index < (descriptor?.partitions ?? 0); index++) {
+    if (!indexes.has(index) && (await manifestVersion(access, `${prefix}${index}/`)) !== null) indexes.add(index)
+  }
+  return [...indexes].sort((left, right) => left - right)
 }
 
 /** Rejects with ObjectStoreError and BucketError. */

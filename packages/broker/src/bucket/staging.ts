@@ -2,19 +2,21 @@
  * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of that folder
  * (config/tiered-topics.ts), so no client sees it incomplete. The source is only read.
  *
- * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. Brokers ignore it.
+ * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. The controller deletes it
+ * first when it sweeps the folder as that of an unknown topic, so the copy is intact as long as it exists.
  */
 import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
 import { randomUuid } from '@ottla/base/random.ts'
 import { parseObjectName, segmentName } from '../log/remote/object-names.ts'
 import type { RemoteSegment } from '../log/remote/remote-segments.ts'
 import { objectBytes } from '../log/remote/segment-object.ts'
-import { readDescriptor } from '../log/remote/topic-descriptor.ts'
+import { ORIGIN_NAME } from '../log/remote/topic-descriptor.ts'
 import { newUuid } from '../metadata/image/new-uuid.ts'
-import { type BucketAccess, BucketError, manifestsIn, objectFile, objectPart } from './access.ts'
+import { type BucketAccess, BucketError, manifestsIn, objectFile } from './access.ts'
 import { closingMarkers, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
 import { type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
+import { findCorruption } from './segment-scan.ts'
 import { topicIdsOf } from './stored-topics.ts'
 
 export interface StagedTopic {
@@ -22,13 +24,14 @@ export interface StagedTopic {
   readonly topicId: string
   /** Identifies what is copied, and under which name. */
   readonly origin: string
-  /** The cluster has had the topic, so its id must not be used again. */
-  readonly wasCreated: boolean
+  /** The cluster may have had the topic, so its id must not be used again. */
+  readonly isClaimed: boolean
 }
 
 const COPIES_AT_ONCE_MAX = 8
-const ORIGIN_NAME = 'attach.json'
 const ORIGIN_BYTES_MAX = 1024 * 1024
+/** Follows the origin once the id is claimed. */
+const CLAIM = '{"claimed":true}\n'
 /** Begins the `write` of a manifest that no leader has taken over. */
 const WRITER = 'attach.'
 const UUID_IN_NAME = /^\d+-\d+-([\w-]{22})/
@@ -36,20 +39,29 @@ const UUID_IN_NAME = /^\d+-\d+-([\w-]{22})/
 export async function stagedTopics(target: BucketAccess, clusterId: string): Promise<StagedTopic[]> {
   const staged: StagedTopic[] = []
   for await (const topicId of topicIdsOf(target, clusterId)) {
-    const folder = `${clusterId}/${topicId}/`
-    try {
-      const origin = await objectPart(target, { key: folder + ORIGIN_NAME, position: 0, bytes: ORIGIN_BYTES_MAX })
-      staged.push({
-        clusterId,
-        topicId,
-        origin: `${origin}`,
-        wasCreated: (await readDescriptor(target.store, folder)) !== null,
-      })
-    } catch (error) {
-      if (!hasFailed(error, 'absent')) throw error
-    }
+    const found = await readOrigin(target, { clusterId, topicId })
+    if (found !== null) staged.push(found)
   }
   return staged
+}
+
+async function readOrigin(
+  { store, signal }: BucketAccess,
+  { clusterId, topicId }: Pick<StagedTopic, 'clusterId' | 'topicId'>,
+): Promise<(StagedTopic & { readonly version: string }) | null> {
+  try {
+    const range = { position: 0, bytesMax: ORIGIN_BYTES_MAX, signal }
+    const { content, version } = await store.get(originKey({ clusterId, topicId }), range)
+    const [origin, rest] = `${content}`.split(CLAIM)
+    return { clusterId, topicId, origin: origin!, isClaimed: rest !== undefined, version }
+  } catch (error) {
+    if (hasFailed(error, 'absent')) return null
+    throw error
+  }
+}
+
+function originKey({ clusterId, topicId }: Pick<StagedTopic, 'clusterId' | 'topicId'>): string {
+  return `${clusterId}/${topicId}/${ORIGIN_NAME}`
 }
 
 export async function stageTopic(
@@ -57,8 +69,22 @@ export async function stageTopic(
   { clusterId, origin }: Pick<StagedTopic, 'clusterId' | 'origin'>,
 ): Promise<StagedTopic> {
   const topicId = newUuid(target.random)
-  await target.store.put(`${clusterId}/${topicId}/${ORIGIN_NAME}`, bytesSource(Buffer.from(origin)))
-  return { clusterId, topicId, origin, wasCreated: false }
+  await target.store.put(originKey({ clusterId, topicId }), bytesSource(Buffer.from(origin)))
+  return { clusterId, topicId, origin, isClaimed: false }
+}
+
+/** The last step before the topic is created. It succeeds once for each id. Rejects with ObjectStoreError and BucketError. */
+export async function claimTopic(target: BucketAccess, topic: StagedTopic): Promise<void> {
+  const found = await readOrigin(target, topic)
+  if (found === null) throw new BucketError('the controller has deleted the copy, which was three days old. Retry')
+  if (found.isClaimed) throw new BucketError('another attach is creating it')
+  await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
+}
+
+/** For a topic that was just created: a sweep may have begun since the claim. Rejects with ObjectStoreError and BucketError. */
+export async function assertNotSwept(target: BucketAccess, topic: StagedTopic): Promise<void> {
+  if ((await readOrigin(target, topic)) !== null) return
+  throw new BucketError('the controller has deleted the copy, which was three days old. Delete the topic, and retry')
 }
 
 export interface StageOptions {
@@ -112,7 +138,15 @@ async function copySegments(
     const name = segmentName({ ...original, sizes }, { leaderEpoch: writerEpochOf(original), random })
     const segment = { ...original, sizes, name }
     if (isPresent(folder, segment)) return segment
-    const content = { size: objectBytes(sizes), ...objectFile(source, recovered.folder.prefix + original.name) }
+    const { prefix } = recovered.folder
+    // Before the copy, as a further attempt trusts the copies that exist.
+    const corruption = await findCorruption(source, { prefix, segment: { ...original, sizes } })
+    if (corruption !== null) {
+      throw new BucketError(
+        `in "${prefix}${original.name}", ${corruption.problem}. Restore the object, or move it out of the folder and accept the loss with --skip-lost`,
+      )
+    }
+    const content = { size: objectBytes(sizes), ...objectFile(source, prefix + original.name) }
     await target.store.put(folder.prefix + name, content, { signal: target.signal })
     onCopied?.(segment)
     return segment

@@ -5,8 +5,11 @@
 import { printable } from '@ottla/base/printable.ts'
 import {
   ATTACHMENT,
+  assertNotSwept,
   type BucketAccess,
+  claimTopic,
   formatAttachment,
+  isPlaceholder,
   isUsedBy,
   type RecoveredPartition,
   readPartition,
@@ -128,7 +131,7 @@ async function plan(
     attachment,
     topic: { ...topic, configs },
     origin,
-    staged: own.find((one) => !one.wasCreated) ?? null,
+    staged: own.find((one) => !one.isClaimed) ?? null,
     isDone: false,
   }
 }
@@ -162,29 +165,40 @@ async function carryOut(
     leaderEpoch = Math.max(leaderEpoch, await staging.finally(() => progress.clear()))
   }
   if (options.dryRun === true) return copied
-  const { topicId } = staged ?? (await stageTopic(target, { clusterId, origin }))
-  const configs = { ...topic.configs, [ATTACHMENT]: formatAttachment({ topicId, leaderEpoch: leaderEpoch + 1 }) }
-  const created = await createTopics(client, [{ ...topic, configs }], { signal: context.signal })
-  throwFirst(created.map(({ error }) => error))
+  staged ??= await stageTopic(target, { clusterId, origin })
+  const configs = { ...topic.configs, [ATTACHMENT]: formatAttachment({ ...staged, leaderEpoch: leaderEpoch + 1 }) }
+  const create = async (validateOnly: boolean): Promise<void> => {
+    const results = await createTopics(client, [{ ...topic, configs }], { validateOnly, signal: context.signal })
+    throwFirst(results.map(({ error }) => error))
+  }
+  // The name may have been taken meanwhile. After the claim, a failure costs another copy.
+  await create(true)
+  await claimTopic(target, staged)
+  await create(false)
   await awaitLeaders({ topic: topic.name, copied }, options)
-  await deletePlaceholders({ topic: topic.name, copied }, options)
+  await assertNotSwept(target, staged)
+  const empty = copied.filter(({ startOffset, endOffset }) => endOffset > 0 && startOffset === endOffset)
+  await deletePlaceholders({ topic: topic.name, partitions: empty }, options)
   return copied
 }
 
 /** The run that created the topic may have been interrupted, or have timed out, before the leaders served it. */
 async function confirm({ topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
-  const copied: Copied[] = []
+  const [copied, withPlaceholder]: [Copied[], Copied[]] = [[], []]
   for (const partition of await readPartitions(options.target, staged!)) {
     const { manifest, corruption } = await readPartition(options.target, { ...staged!, partition })
     if (corruption !== null) throw new CommandError(`${corruption}. Run "ottla bucket rebuild"`)
     const { segments = [], startOffset = 0 } = manifest ?? {}
+    const placeholder = segments.slice(0, 1).find(isPlaceholder)
     const range = {
-      startOffset: segments[0]?.startOffset ?? startOffset,
+      startOffset: placeholder?.endOffset ?? segments[0]?.startOffset ?? startOffset,
       endOffset: segments.at(-1)?.endOffset ?? startOffset,
     }
     copied.push({ partition, ...range, lost: [], bytes: bytesOf(segments) })
+    if (placeholder !== undefined) withPlaceholder.push(copied.at(-1)!)
   }
   await awaitLeaders({ topic: topic.name, copied }, options)
+  await deletePlaceholders({ topic: topic.name, partitions: withPlaceholder }, options)
   return copied
 }
 
@@ -216,13 +230,12 @@ async function awaitLeaders(
   }
 }
 
-/** A partition without records has a placeholder at its last offset. */
+/** A partition that is attached without records has a placeholder before its start offset. */
 async function deletePlaceholders(
-  { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
+  { topic, partitions }: { readonly topic: string; readonly partitions: readonly Copied[] },
   { context: { signal }, client }: AttachmentOptions,
 ): Promise<void> {
-  const empty = copied.filter(({ startOffset, endOffset }) => endOffset > 0 && startOffset === endOffset)
-  const emptied = empty.map(({ partition, endOffset }) => ({ topic, partition, beforeOffset: endOffset }))
+  const emptied = partitions.map(({ partition, startOffset }) => ({ topic, partition, beforeOffset: startOffset }))
   if (emptied.length > 0) throwFirst((await deleteRecords(client, emptied, { signal })).map(({ error }) => error))
 }
 

@@ -71,7 +71,7 @@ export async function* partitionsOf(
 ): AsyncGenerator<SelectedPartition> {
   for (const { clusterId, topicId, descriptor, state } of topics) {
     if (options.topic === undefined && isGone({ state })) continue
-    for (const partition of await readPartitions(access, { clusterId, topicId })) {
+    for (const partition of await readPartitions(access, { clusterId, topicId, descriptor })) {
       yield { clusterId, topicId, topic: descriptor?.name ?? null, partition }
     }
   }

@@ -9,6 +9,7 @@ import { LayeredMap } from '@ottla/base/layered-map.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { TimedStore } from '../../log/remote/timed-store.ts'
+import { foldersIn, ORIGIN_NAME } from '../../log/remote/topic-descriptor.ts'
 import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../../probes/probes.ts'
 
@@ -53,16 +54,12 @@ export class DeletedTopics {
   async sweep(isOver: () => boolean): Promise<void> {
     const { store, image, hasTopic } = this.#options
     const prefix = `${image().clusterId}/`
-    for (let after = prefix; !isOver(); ) {
-      const [first] = await store.list(prefix, { after })
-      if (first === undefined) break
-      const topicId = first.key.slice(prefix.length).split('/')[0]!
+    for await (const topicId of foldersIn(store, prefix)) {
       // Topic ids are never used again, and a topic is there before its objects. But the image may lack a new one.
       const isThere = image().topicsById.has(topicId) || (await hasTopic(topicId))
       if (isThere) this.#missing.delete(topicId)
       else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`)
-      // Behind all keys of the topic: the next character after the slash.
-      after = `${prefix}${topicId}0`
+      if (isOver()) return
     }
   }
 
@@ -83,6 +80,8 @@ export class DeletedTopics {
   async #deleteAll(topicId: Uuid, prefix: string): Promise<void> {
     const { store, logger, probes } = this.#options
     probes?.reach('remote.topic-cleanup-begun')
+    // An attach may still be copying into this folder, and must notice that its copy is incomplete.
+    if (!this.#seen.has(topicId)) await store.delete([prefix + ORIGIN_NAME])
     let count = 0
     for (;;) {
       const page = await store.list(prefix)
