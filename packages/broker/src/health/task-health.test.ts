@@ -34,6 +34,16 @@ test('the failure of a task that retries ends when it is no longer reported', as
   assert.deepEqual(health.failures(), [])
 })
 
+test('a failure beyond the limit is shown when earlier ones have ended', () => {
+  const { health, logger } = observed()
+  for (let i = 0; i <= FAILURES_MAX; i++) logger.warn('Cannot copy', taskFields('link', `t-${i}`))
+  for (let i = 0; i < FAILURES_MAX; i++) logger.info('Recovered', taskFields('link', `t-${i}`))
+  assert.deepEqual(
+    health.failures().map(({ subject }) => subject),
+    [`t-${FAILURES_MAX}`],
+  )
+})
+
 test('many failures of one task do not hide those of another', () => {
   const { health, logger } = observed()
   for (let i = 0; i < 2 * FAILURES_MAX; i++) logger.error('Cannot compact', taskFields('uncleanable-log', `t-${i}`))

@@ -35,7 +35,7 @@ export type TaskName = keyof typeof SHOWN_MS
 
 export const TASK_NAMES = Object.keys(SHOWN_MS) as readonly TaskName[]
 
-/** For each task. Further failures are only logged, and the metric stays at this value. */
+/** Shown for each task. The metric stays at this value, and further failures appear when earlier ones end. */
 export const FAILURES_MAX = 100
 
 export interface TaskFailure {
@@ -59,6 +59,7 @@ export function taskFields(task: TaskName, subject = ''): LogFields {
 
 export class TaskHealth {
   readonly #clock: Clock
+  /** A subject is something that the broker holds or copies, such as a partition or a group. That bounds their number. */
   readonly #failing = new Map<string, Map<string, Reported>>(TASK_NAMES.map((task) => [task, new Map()]))
 
   constructor(clock: Clock) {
@@ -80,7 +81,7 @@ export class TaskHealth {
   failures(): TaskFailure[] {
     const nowMs = this.#clock.monotonicMs()
     return TASK_NAMES.flatMap((task) =>
-      Array.from(this.#current(task), ([subject, { message, firstMs }]) => {
+      Array.from(this.#current(task).entries().take(FAILURES_MAX), ([subject, { message, firstMs }]) => {
         return { task, subject, message, durationMs: Math.round(nowMs - firstMs) }
       }),
     )
@@ -93,13 +94,13 @@ export class TaskHealth {
     const subject = String(fields.subject ?? '')
     if (message === null) return void failing.delete(subject)
     const known = failing.get(subject)
-    if (known === undefined && failing.size >= FAILURES_MAX) return
     const lastMs = this.#clock.monotonicMs()
     failing.set(subject, { message: withDetails(message, fields), firstMs: known?.firstMs ?? lastMs, lastMs })
   }
 
   #current(task: TaskName): Map<string, Reported> {
     const failing = this.#failing.get(task)!
+    if (SHOWN_MS[task] === UNTIL_RECOVERY) return failing
     const oldestMs = this.#clock.monotonicMs() - SHOWN_MS[task]
     for (const [subject, { lastMs }] of failing) if (lastMs < oldestMs) failing.delete(subject)
     return failing
