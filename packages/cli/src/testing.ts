@@ -1,7 +1,11 @@
 /** Owns what the tests of the command line share: they run a command without a process, on files in memory. */
 import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
 import type { Stdio } from '@ottla/base/process/stdio.ts'
+import { seededRandom } from '@ottla/base/random.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
+import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { openClient } from '@ottla/client/client.ts'
 import { BrokersUnreachableError } from '@ottla/client/errors.ts'
 import { runCommand } from './run.ts'
 
@@ -44,12 +48,35 @@ export async function run(args: readonly string[], files: Readonly<Record<string
     },
     writeError: (text) => void err.push(text),
   })
-  const openClient = async (bootstrap: string): Promise<never> => {
+  const refuse = async (bootstrap: string): Promise<never> => {
     throw new BrokersUnreachableError(`Cannot reach any broker (${bootstrap})`)
   }
   const { signal } = new AbortController()
-  const code = await runCommand(args, { streams, clock: systemClock, disk, signal, openClient })
+  const code = await runCommand(args, { streams, clock: systemClock, disk, signal, openClient: refuse })
   return { code, out: Buffer.concat(out).toString(), err: err.join('') }
+}
+
+/** Runs a command against the broker `own` of a network in memory. `text` has both output streams. */
+export async function runInMemory(
+  { time, network }: { readonly time: FakeTime; readonly network: MemoryNetwork },
+  args: readonly string[],
+  disk = new MemoryDisk(),
+): Promise<{ code: number; text: string }> {
+  let text = ''
+  const write = (more: string | Uint8Array): null => {
+    text += String(more)
+    return null
+  }
+  const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
+  const context = {
+    streams: fakeStreams({ write, writeError: write }),
+    clock: time,
+    disk,
+    signal: new AbortController().signal,
+    openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
+  }
+  const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))
+  return { code, text }
 }
 
 function diskWith(files: Readonly<Record<string, Buffer>>): MemoryDisk {

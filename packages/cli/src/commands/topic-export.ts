@@ -70,7 +70,7 @@ async function exportPartition(
   { disk, directory, signal }: { disk: Disk; directory: string; signal: AbortSignal },
 ): Promise<void> {
   disk.makeDirectory(directory)
-  using segments = new SegmentFiles(disk, directory)
+  using segments = new SegmentFiles(disk, directory, position.offset)
   await using fetcher = new Fetcher(client, { showsControl: true })
   fetcher.add([position])
   for (;;) {
@@ -81,31 +81,35 @@ async function exportPartition(
     await segments.append(bytes, batch.header)
     fetcher.release(batch)
   }
-  await segments.finish(position.untilOffset)
+  await segments.finish()
 }
 
 class SegmentFiles implements Disposable {
   readonly #disk: Disk
   readonly #directory: string
+  /** Kafka takes the log start offset from the name of the first segment. Compaction may have removed the batches there. */
+  readonly #startOffset: number
   #active: { readonly file: DiskFile; readonly baseOffset: number; bytes: number } | null = null
 
-  constructor(disk: Disk, directory: string) {
+  constructor(disk: Disk, directory: string, startOffset: number) {
     this.#disk = disk
     this.#directory = directory
+    this.#startOffset = startOffset
   }
 
   async append(batch: Buffer, { baseOffset, lastOffset }: { baseOffset: number; lastOffset: number }): Promise<void> {
-    const active = this.#active
+    if (this.#active === null) await this.#roll(Math.min(this.#startOffset, baseOffset))
+    const active = this.#active!
     const isFull = (bytes: number, first: number) =>
       bytes > SEGMENT_BYTES_MAX || lastOffset - first > SEGMENT_OFFSETS_MAX
-    if (active === null || isFull(active.bytes + batch.length, active.baseOffset)) await this.#roll(baseOffset)
+    if (isFull(active.bytes + batch.length, active.baseOffset)) await this.#roll(baseOffset)
     this.#active!.file.write(batch, this.#active!.bytes)
     this.#active!.bytes += batch.length
   }
 
   /** The name of an empty segment gives an empty log its end offset. */
-  async finish(endOffset: number): Promise<void> {
-    if (this.#active === null) await this.#roll(endOffset)
+  async finish(): Promise<void> {
+    if (this.#active === null) await this.#roll(this.#startOffset)
     await this.#active!.file.sync()
     await this.#disk.syncNames(this.#directory)
   }
