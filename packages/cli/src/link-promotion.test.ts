@@ -4,17 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { type Random, seededRandom } from '@ottla/base/random.ts'
 import { eachSeed } from '@ottla/base/seeds.ts'
 import { LinkedClusters, SECURED_LOGIN } from '@ottla/broker/testing/linked-clusters.ts'
 import type { StillWorld } from '@ottla/broker/testing/still-world.ts'
 import * as admin from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
-import { runCommand } from './run.ts'
-import { fakeStreams } from './testing.ts'
+import { runInMemory } from './testing.ts'
 
 const TOPICS = ['t-a', 't-b', 't-c']
 const GROUPS = ['g-a', 'g-b']
@@ -40,6 +38,18 @@ test('after a promotion both clusters are equal, or the command fails and names 
     outcomes[await new Migration(clusters, seed).run()]++
   })
   if (areFixed) assert.ok(outcomes.equal >= 6 && outcomes.rejected >= 6, JSON.stringify(outcomes))
+})
+
+test('an interrupted promotion of named topics is completed by the same command', async () => {
+  await using clusters = await LinkedClusters.start()
+  await clusters.until(admin.createTopics(clusters.there, [{ name: 't-a' }, { name: 't-b' }]))
+  await clusters.link('t-*')
+  await clusters.reach((mirrors) => mirrors.length === 2)
+  const promote = (...topics: string[]) =>
+    runInMemory(clusters, ['link', 'promote', 'old', ...topics.flatMap((topic) => ['--topic', topic])])
+  await promote('t-a')
+  assert.match((await promote('t-b', 't-c')).text, /has no mirror of t-c/)
+  assert.deepEqual(await promote('t-a', 't-b'), { code: 0, text: 'Promoted t-b: it takes records now.\n' })
 })
 
 class Migration {
@@ -68,7 +78,7 @@ class Migration {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))
       await time.until(this.#change(i === obstacleAt))
     }
-    const { code, text } = await this.#ottla('link', 'promote', 'old')
+    const { code, text } = await runInMemory(clusters, ['link', 'promote', 'old'])
     const context = `${text}\nafter ${this.#history.join(', ')}`
     if (code !== 0) {
       assert.ok(this.#isObstructed, `The link could have followed: ${context}`)
@@ -176,25 +186,6 @@ class Migration {
       if (isAborted) throw new Error('aborted on purpose')
     })
     await (isAborted ? transacting.catch(() => undefined) : transacting)
-  }
-
-  async #ottla(...args: string[]): Promise<{ code: number; text: string }> {
-    const { time, network } = this.#clusters
-    let text = ''
-    const write = (more: string | Uint8Array): null => {
-      text += String(more)
-      return null
-    }
-    const ports = { network: network.join('operator'), clock: time, timers: time, random: this.#random }
-    const context = {
-      streams: fakeStreams({ write, writeError: write }),
-      clock: time,
-      disk: new MemoryDisk(),
-      signal: new AbortController().signal,
-      openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
-    }
-    const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))
-    return { code, text }
   }
 
   /** The facts of the source that do not hold here. */

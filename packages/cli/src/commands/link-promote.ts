@@ -94,11 +94,12 @@ function lastKnownLag({ topic, partition, sourceOffset, endOffset }: MirrorDescr
 }
 
 async function endCopies(promotion: Promotion, modes: ReadonlyMap<string, string>): Promise<void> {
-  const { context, client } = promotion
+  const { context, client, link } = promotion
   for (const [name, mode] of modes) await alter(context, client, { type: 'topic', name }, { 'mirror.promote': mode })
   const progress = new Progress(client)
   for (let left = [...modes.keys()]; ; ) {
-    const mirrors = new Set(await mirrorsAmong(promotion, left))
+    const links = await linksOf(promotion, left)
+    const mirrors = new Set(left.filter((topic) => links.get(topic) === link))
     for (const topic of left)
       if (!mirrors.has(topic)) await print(context, `Promoted ${topic}: it takes records now.\n`)
     left = [...mirrors]
@@ -119,25 +120,28 @@ async function statesOf({ context, client, link, options }: Promotion): Promise<
   return mirrors.filter(({ topic }) => options.topic?.includes(topic) ?? true)
 }
 
+/** Named topics that are writable already are skipped, so that the same command completes an interrupted promotion. */
 async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]> {
   const { context, client, link, options } = promotion
   const names = (await listTopics(client, { signal: context.signal })).map(({ name }) => name)
-  const all = await mirrorsAmong(promotion, names)
-  const asked = options.topic ?? all
-  const unknown = asked.filter((topic) => !all.includes(topic))
+  const links = await linksOf(promotion, names)
+  const mirrors = (options.topic ?? names).filter((topic) => links.get(topic) === link)
+  const isDone = (topic: string) => mirrors.length > 0 && links.get(topic) === null
+  const unknown = options.topic?.filter((topic) => links.get(topic) !== link && !isDone(topic)) ?? []
   if (unknown.length > 0) throw new UsageError(`The link "${link}" has no mirror of ${unknown.join(', ')}`)
-  if (asked.length === 0) throw new UsageError(`The link "${link}" has no mirrors`)
-  return asked
+  if (mirrors.length === 0) throw new UsageError(`The link "${link}" has no mirrors`)
+  return mirrors
 }
 
-/** By their settings: `describeMirrors` omits a topic whose partitions have no leader at the moment. */
-async function mirrorsAmong({ context, client, link }: Promotion, names: readonly string[]): Promise<string[]> {
+/**
+ * The link of each topic, or null if it is no mirror. By their settings: `describeMirrors` omits a topic whose partitions have no leader
+ * at the moment.
+ */
+async function linksOf({ context, client }: Promotion, names: readonly string[]): Promise<Map<string, string | null>> {
   const topics = names.map((name) => ({ type: 'topic', name }) as const)
   const described = await describeConfigs(client, topics, { names: ['mirror.link'], signal: context.signal })
   for (const { error } of described) if (error !== null && error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-  return described
-    .filter(({ entries }) => entries.some(({ value }) => value === link))
-    .map(({ resource }) => resource.name)
+  return new Map(described.map(({ resource, entries }) => [resource.name, entries[0]?.value ?? null]))
 }
 
 /** Progress is a new minimum of the work that is left. A source that is still written to soon gives none. */
