@@ -122,6 +122,15 @@ test('a failed job comes back after its backoff, and its handler is free meanwhi
   assert.deepEqual(counts, [1, 1, 2])
 })
 
+test('an error of the backoff function ends forEach, and its job is released', async () => {
+  await using queue = await world(['a'])
+  await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
+  const [handler, backoffMs] = [() => assert.fail('not now'), () => assert.fail('no such entry')]
+  await assert.rejects(worker.forEach(handler, { concurrency: 2, backoffMs }), /no such entry/)
+  await using next = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
+  assert.equal((await next.records().next()).value?.deliveryCount, 2)
+})
+
 test('the lag of a share group leaves out the finished jobs after a delayed one', async () => {
   await using queue = await world([])
   const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]

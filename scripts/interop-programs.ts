@@ -203,6 +203,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA, 'rabbitmq-server'],
   },
   {
+    name: 'queues-delayed',
+    path: 'queues/delayed-jobs.ts',
+    usage: '[--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]',
+    summary: 'Delayed jobs in random order: memory, lateness, and the pause after SIGKILL',
+    needs: [],
+    duration: '3 min',
+  },
+  {
     name: 'queues-kills',
     path: 'queues/fire.ts',
     usage: '[--seconds 90] [--seed N]',

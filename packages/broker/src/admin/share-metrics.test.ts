@@ -25,6 +25,8 @@ test('a broker counts what consumers say, what they have, and what waits', async
       'ottla_share_lock_timeouts_total 0',
       'ottla_share_deleted_records_total 0',
       'ottla_share_stalls_total 0',
+      'ottla_share_lock_limits_total 0',
+      'ottla_share_index_coarsenings_total 0',
       'ottla_share_dead_letters_total{outcome="written"} 0',
       'ottla_share_dead_letters_total{outcome="failed"} 0',
       'ottla_share_batch_records_sum 6',
@@ -39,4 +41,18 @@ test('a broker counts what consumers say, what they have, and what waits', async
   await world.time.run(31_000)
   assert.match(shareMetrics(world.shares, false), /lock_timeouts_total 1\n/)
   assert.match(shareMetrics(world.shares, false), /records\{group="g",topic="t",state="waiting"\} 2\n/)
+})
+
+test('the lock limit is counted each time it is reached, and logged once in a while', async () => {
+  const group = { 'share.auto.offset.reset': 'earliest', 'share.partition.max.record.locks': '100' }
+  const world = await ShareWorld.open({ group })
+  await world.produce({ count: 300 })
+  const a = world.consumer('a')
+  await a.fetch({ shareAcquireMode: 1 })
+  await a.fetch({ shareAcquireMode: 1 })
+  await a.acknowledge([0, 99, ACCEPT])
+  await a.fetch({ shareAcquireMode: 1 })
+  assert.match(shareMetrics(world.shares, false), /^ottla_share_lock_limits_total 2$/m)
+  const { lines } = world.fixture.parts.logger
+  assert.equal(lines.filter(({ message }) => message.includes('share.partition.max.record.locks')).length, 1)
 })

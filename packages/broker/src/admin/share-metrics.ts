@@ -15,7 +15,8 @@ const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
   if (delivery === null) return ''
   const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters
-  const { rangeRecords, fetchedShare, readShare, deletedUnfinished, stalls } = delivery.counters
+  const { rangeRecords, fetchedShare, readShare, deletedUnfinished, stalls, lockLimits, indexCoarsenings } =
+    delivery.counters
   return [
     gauge('ottla_share_sessions', 'ShareSessionsCount', delivery.sessions.count),
     gauge('ottla_share_records', 'InFlightMessageCount, by state', recordsOf(delivery, byPartition)),
@@ -35,6 +36,12 @@ export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolea
       'ottla_share_stalls_total',
       'Times that a partition reached the bound on scattered unfinished records',
       stalls,
+    ),
+    counter('ottla_share_lock_limits_total', 'Times that a partition reached its limit of record locks', lockLimits),
+    counter(
+      'ottla_share_index_coarsenings_total',
+      'Times that a full index of delayed records merged its ranges',
+      indexCoarsenings,
     ),
     counter(
       'ottla_share_dead_letters_total',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { readRecords } from '@ottla/protocol/records/record.ts'
 import { CorruptLogError } from '../log/log-errors.ts'
@@ -403,6 +403,20 @@ test('a dead letter that is too large for its topic comes by itself, or without 
       ['4', 900_000],
     ],
   )
+})
+
+test('the dead letters of scattered records read their batch once', async () => {
+  const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
+  const world = await ShareWorld.open({ group: { ...EARLIEST.group, ...own } })
+  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await world.produce({ count: 5 })
+  const a = world.consumer('a')
+  await a.fetch()
+  const read = mock.method(world.fixture.partition, 'read')
+  await a.acknowledge([0, 4, REJECT, ACCEPT, REJECT, ACCEPT, REJECT])
+  await world.time.run(1_000)
+  const letters = (await readBatches(world.letters!.partition.log)).flatMap((batch) => readRecords(batch))
+  assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
 test('a connection on which sessions begin again and again remembers the last one', async () => {

@@ -97,6 +97,7 @@ test('a queue whose first 100,000 records are due tomorrow delivers what is due 
   await world.produce({ count: 1 })
   const b = world.consumer('b')
   assert.deepEqual((await b.fetch({ maxWaitMs: 1000 })).acquired, ['105000-105000 x1'])
+  await b.acknowledge([105_000, 105_000, ACCEPT])
   await world.time.run(DAY_MS)
   assert.deepEqual((await b.fetch({ maxRecords: 10 })).acquired, ['0-0 x1'])
   await world.time.run(1000)

@@ -6,21 +6,20 @@
  * A record is finished only after its letter is stored (dead-letter-writes.ts). So a letter can be written twice.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Timers } from '@ottla/base/time/timers.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records/batch-builder.ts'
-import { type RecordHeader, recordsOf } from '@ottla/protocol/records/record.ts'
 import type { BrokerConfig } from '../config.ts'
-import { LATE_LEASE } from '../log/read-lease.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { WithProbes } from '../probes/probes.ts'
 import type { DeadRange } from './delivery-types.ts'
+import { RecordCopies, type RecordCopy } from './record-copies.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionId } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
@@ -42,6 +41,7 @@ export interface DeadLetterParts extends WithProbes {
     ): Promise<ResponseOf<typeof Produce>>
   }
   readonly clock: Clock
+  readonly timers: Timers
   readonly logger: Logger
 }
 
@@ -65,9 +65,6 @@ const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000
 
-/** Each takes `remote.fetch.max.wait.ms`, half a second by default. */
-const LATE_READS_MAX = 20
-
 export class DeadLetters {
   readonly #parts: DeadLetterParts
 
@@ -85,16 +82,12 @@ export class DeadLetters {
     try {
       const topic = await this.#topicOf(name)
       let [letters, bytes]: [Letter[], number] = [[], 0]
-      for (const range of ranges) {
-        const copies = copiesDeadLetters && range.cause !== 'deleted' ? await this.#copies(source, range) : null
-        for (let offset = range.first; offset < range.first + letterCount(range); offset++) {
-          const copied = copies?.get(offset) ?? null
-          letters.push({ headers: headersOf(source, range, offset), copied })
-          bytes += (copied?.key?.length ?? 0) + (copied?.value?.length ?? 0)
-          if (bytes < BATCH_BYTES && letters.length < BATCH_LETTERS) continue
-          await this.#store(topic, source, letters)
-          ;[letters, bytes] = [[], 0]
-        }
+      for await (const letter of this.#lettersOf(source, ranges, { isCopied: copiesDeadLetters })) {
+        letters.push(letter)
+        bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
+        if (bytes < BATCH_BYTES && letters.length < BATCH_LETTERS) continue
+        await this.#store(topic, source, letters)
+        ;[letters, bytes] = [[], 0]
       }
       if (letters.length > 0) await this.#store(topic, source, letters)
     } catch (error) {
@@ -105,17 +98,34 @@ export class DeadLetters {
     probes?.reach('share.dead-letter-written')
   }
 
-  async #copies({ id, partition }: DeadLetterSource, one: DeadRange): Promise<ReadonlyMap<number, Copied>> {
-    try {
-      return await copiesOf(partition, one)
-    } catch (error) {
-      const from = { group: id.groupId, topic: partition.topicName, partition: partition.index, offset: one.first }
-      this.#parts.logger.warn('Dead letters have no keys and values, because their records cannot be read', {
-        ...from,
-        error,
-      })
-      return new Map()
+  /** `ranges` are ascending. If a record cannot be read, the rest of its range is not copied either. */
+  async *#lettersOf(
+    source: DeadLetterSource,
+    ranges: readonly DeadRange[],
+    { isCopied }: { readonly isCopied: boolean },
+  ): AsyncGenerator<Letter> {
+    const copies = new RecordCopies(source.partition, this.#parts.timers)
+    for (const range of ranges) {
+      let isRead = isCopied && range.cause !== 'deleted'
+      for (let offset = range.first; offset < range.first + letterCount(range); offset++) {
+        let copied: RecordCopy | null = null
+        try {
+          if (isRead) copied = await copies.at(offset)
+        } catch (error) {
+          isRead = false
+          this.#warnUnreadable(source, { offset, error })
+        }
+        yield { headers: headersOf(source, range, offset), copied }
+      }
     }
+  }
+
+  #warnUnreadable({ id, partition }: DeadLetterSource, fields: LogFields): void {
+    const from = { group: id.groupId, topic: partition.topicName, partition: partition.index }
+    this.#parts.logger.warn('Dead letters have no keys and values, because their records cannot be read', {
+      ...from,
+      ...fields,
+    })
   }
 
   /** In one batch, if `max.message.bytes` of the topic allows it. */
@@ -123,12 +133,14 @@ export class DeadLetters {
     const builder = new BatchBuilder({ bytesMax: Infinity })
     const timestampMs = this.#parts.clock.wallMs()
     for (const { headers, copied } of letters) {
+      // A record that was sent back from the dead letters may still have the headers of its previous letter.
+      const own = copied?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
       builder.append({
         timestampMs,
         key: null,
         value: null,
         ...copied,
-        headers: [...(copied?.headers ?? []), ...headers],
+        headers: [...own, ...headers],
       })
     }
     const place = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
@@ -210,46 +222,7 @@ function isTooLarge(error: unknown): boolean {
   return error instanceof ProtocolError && ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'].includes(error.error)
 }
 
-interface Copied {
-  readonly key: Buffer | null
-  readonly value: Buffer | null
-  readonly headers: readonly RecordHeader[]
-}
-
 interface Letter {
   readonly headers: NonNullable<NewRecord['headers']>
-  readonly copied: Copied | null
-}
-
-/** What the log still has of these records. */
-async function copiesOf(partition: Partition, { first, last }: DeadRange): Promise<ReadonlyMap<number, Copied>> {
-  const copies = new Map<number, Copied>()
-  let late = 0
-  for (let offset = first; offset <= last; ) {
-    // Retention may remove them meanwhile.
-    offset = Math.max(offset, partition.logStartOffset)
-    const lease = await partition.read({ offset, maxBytes: 1, minOneBatch: true })
-    // The object store needs longer, and the next read goes on with what has come.
-    if (lease === LATE_LEASE && ++late <= LATE_READS_MAX) continue
-    try {
-      const batch = lease.parts.flatMap((part) => [...batchesIn(part)])[0]
-      if (batch === undefined) return copies
-      for (const record of recordsOf(batch)) {
-        offset = record.offset + 1
-        if (record.offset < first || record.offset > last) continue
-        // A record that was sent back from the dead letters may still have the headers of its previous letter.
-        const own = record.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX))
-        const headers = own.map(({ key, value }) => ({ key, value: copyOf(value) }))
-        copies.set(record.offset, { key: copyOf(record.key), value: copyOf(record.value), headers })
-      }
-      offset = Math.max(offset, batchLastOffset(batch, 0) + 1)
-    } finally {
-      lease.release()
-    }
-  }
-  return copies
-}
-
-function copyOf(bytes: Buffer | null): Buffer | null {
-  return bytes && Buffer.from(bytes)
+  readonly copied: RecordCopy | null
 }

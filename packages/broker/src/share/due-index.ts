@@ -42,6 +42,8 @@ export interface StoredDueIndex extends DueSnapshot {
 export class DueIndex {
   /** Rises with each change. */
   version = 0
+  /** How often there were too many ranges, and their size was doubled. */
+  coarsenings = 0
   /** Ascending, without overlaps. */
   #ranges: DelayedRange[] = []
   #rangeSize = RANGE_OFFSETS_MIN
@@ -49,6 +51,11 @@ export class DueIndex {
 
   get ranges(): readonly DelayedRange[] {
     return this.#ranges
+  }
+
+  /** Ranges are merged up to this many offsets. */
+  get rangeSize(): number {
+    return this.#rangeSize
   }
 
   /** The range that is due first; of several, the one with the lowest offsets. */
@@ -92,6 +99,7 @@ export class DueIndex {
     this.#ranges = ranges.slice(0, Math.max(0, from - 1)).concat(this.#merged(changed, nowMs), ranges.slice(to + 1))
     while (this.#ranges.length > RANGES_MAX) {
       this.#rangeSize *= 2
+      this.coarsenings++
       this.#ranges = this.#merged(this.#ranges, -Infinity)
     }
     if (this.#ranges.length === 0) this.#rangeSize = RANGE_OFFSETS_MIN

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { seededRandom } from '@ottla/base/random.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import type { AcknowledgedBatch } from './acknowledged-batches.ts'
+import { BoundReports } from './bound-reports.ts'
 import type { DeliveryRules, LogBatch } from './delivery-types.ts'
 import { decodeDueIndex, encodeDueIndex } from './due-index.ts'
 import { InFlightRecords } from './in-flight-records.ts'
+import { ShareCounters } from './share-counters.ts'
 import type { AcquiredRange } from './taking.ts'
 
 const RULES: DeliveryRules = { deliveriesMax: 5, recordsInFlightMax: 2000 }
@@ -266,6 +270,30 @@ test('the index of ten million delayed records is small, and the next leader rea
   assert.deepEqual([next.nextOffset(499), next.nextDueMs(499), next.counts.delayed], [size, 500, size])
   const [from, end] = [next.nextOffset(500), next.readEnd(next.nextOffset(500), 500)]
   assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
+})
+
+test('delayed records that are due take turns with new ones', () => {
+  const records = empty()
+  acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
+  const turns = (logEnd: number) => [1, 2, 3, 4].map(() => records.takeTurn(10, { rules: RULES, logEnd }))
+  assert.deepEqual(turns(1_001), [0, 1_000, 0, 1_000])
+  assert.deepEqual(turns(1_000), [0, 0, 0, 0])
+})
+
+test('a full index that merges its ranges is counted and logged', () => {
+  const [counters, logger, records] = [new ShareCounters(), new MemoryLogger(), empty()]
+  const reports = new BoundReports({ counters, logger, clock: new FakeTime() })
+  const delayed = Array.from({ length: 16_385 }, (_, i) => ({ first: i * 64, last: i * 64 + 63, dueMs: 1_000 }))
+  acquire(records, [{ ...batch(0, delayed.at(-1)!.last), delayed }])
+  reports.check(records, RULES)
+  reports.check(records, RULES)
+  assert.deepEqual([counters.indexCoarsenings, logger.lines.length], [1, 1])
+})
+
+test('a new leader stores the number of finished records again, which may miss those of an unconfirmed write', () => {
+  const batches = [{ firstOffset: 1, lastOffset: 3, deliveryState: 2, deliveryCount: 1 }]
+  const records = new InFlightRecords({ startOffset: 0, batches })
+  assert.deepEqual([records.isUnsaved, store(records).deliveryCompleteCount, records.isUnsaved], [true, 3, false])
 })
 
 test('a record is finished only when its dead letter is stored, also by the next leader', () => {

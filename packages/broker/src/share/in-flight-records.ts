@@ -23,7 +23,7 @@ import {
   type StateBatch,
   type StoredRecords,
 } from './delivery-types.ts'
-import { DueIndex, type DueSnapshot } from './due-index.ts'
+import { DueIndex, type DueSnapshot, UNREAD_MS } from './due-index.ts'
 import { FinishedRecords, isFinal, rangeOf } from './finished-records.ts'
 import { LogPass } from './log-pass.ts'
 import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-spans.ts'
@@ -57,6 +57,8 @@ export class InFlightRecords {
   /** No lock ends earlier. */
   #firstLockEndMs = Infinity
   #lastTotals: SpanTotals
+  /** Whether the last read was for delayed records. */
+  #wasDelayedTurn = false
 
   constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored)
@@ -96,8 +98,25 @@ export class InFlightRecords {
 
   /** The first record that may be due, and that can be acquired then. It may not have been produced yet. `nowMs`: wall time. */
   nextOffset(nowMs: number, rules?: DeliveryRules): number {
-    const available = this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
-    return rules === undefined || this.#hasCapacity(rules) ? Math.min(available, this.#firstDue(nowMs)) : available
+    const undelayed = this.#firstUndelayed(nowMs)
+    return rules === undefined || this.#hasCapacity(rules) ? Math.min(undelayed, this.#firstDue(nowMs)) : undelayed
+  }
+
+  /**
+   * Where the next read begins: at `nextOffset`, except that delayed records take turns with released and new ones. In a large index some
+   * range is always due, so the others would never be read. `logEnd`: the offset after the last record that consumers may read.
+   */
+  takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
+    const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
+    // Records that the previous leader had in flight keep their place in the order of offsets.
+    const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
+    const yields = isDelayed && this.#wasDelayedTurn && undelayed < (this.isFull ? this.endOffset : logEnd)
+    this.#wasDelayedTurn = isDelayed && !yields
+    return yields ? undelayed : next
+  }
+
+  #firstUndelayed(nowMs: number): number {
+    return this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
   }
 
   /** Where a read from `offset`, a `nextOffset`, can end: the records that follow are not known to be due. May be Infinity. */
@@ -329,6 +348,10 @@ export class InFlightRecords {
   /** Rises when the index of delayed records changes. Null while it is empty. */
   get indexVersion(): number | null {
     return this.#index.ranges.length === 0 ? null : this.#index.version
+  }
+
+  get indexGrain(): Readonly<Pick<DueIndex, 'coarsenings' | 'rangeSize'>> {
+    return this.#index
   }
 
   /** It is true only together with the result of a `beginWrite` in the same turn. */

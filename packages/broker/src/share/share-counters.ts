@@ -11,6 +11,10 @@ export class ShareCounters {
   deletedUnfinished = 0
   /** How often a share partition has stopped reading new records, because too many unfinished ones are scattered in it. */
   stalls = 0
+  /** How often a share partition has reached `share.partition.max.record.locks`. */
+  lockLimits = 0
+  /** How often an index of delayed records was full, and has doubled the size of its ranges. */
+  indexCoarsenings = 0
   /** Dead letters that were written, and those in writes that failed and are retried. */
   readonly deadLetters = { written: 0, failed: 0 }
   /** From the first fetch of a group to the state of a partition. */

@@ -1,6 +1,5 @@
 /** What this broker does for share groups as the leader of partitions: their consumers' sessions, and the records that these have. */
 import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
 import { type BrokerConfig, TopicConfig } from '../config.ts'
 import type { MetadataImage } from '../metadata/image/metadata-image.ts'
 import { partitionCounter } from '../metadata/image/partition-counter.ts'
@@ -17,7 +16,6 @@ export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' |
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
   readonly clock: Clock
-  readonly timers: Timers
 }
 
 export class ShareDelivery {

@@ -15,6 +15,7 @@ import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition, Reader } from '../partition/partition.ts'
 import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
+import { BoundReports } from './bound-reports.ts'
 import { clientError, errorOf, FINAL_ERRORS } from './coordinator-errors.ts'
 import { DeadLetterWrites } from './dead-letter-writes.ts'
 import type { DeadLetters } from './dead-letters.ts'
@@ -72,7 +73,6 @@ export class SharePartition implements PartitionListener {
   #isWriting = false
   #isWriteAsked = false
   #isLeaving = false
-  #isStalled = false
   /** When a failed write is retried, in monotonic ms, unless another change causes a write before. */
   #retryMs = Infinity
   #isBeingCompared = false
@@ -88,6 +88,7 @@ export class SharePartition implements PartitionListener {
   #savedIndex = { version: -1, nextMs: 0 }
   readonly #turns: FetchTurns
   readonly #letters: DeadLetterWrites
+  readonly #bounds: BoundReports
 
   constructor(options: SharePartitionOptions) {
     this.id = options.id
@@ -96,6 +97,7 @@ export class SharePartition implements PartitionListener {
     this.#leaderEpoch = options.partition.leaderEpoch
     this.#delayMs = options.delayMs()
     this.#turns = new FetchTurns({ hasRecords: () => this.#hasRecords })
+    this.#bounds = new BoundReports({ ...options, logger: options.logger.child(this.#logFields) })
     this.#letters = new DeadLetterWrites({
       ...options,
       source: this,
@@ -209,7 +211,8 @@ export class SharePartition implements PartitionListener {
     if (!this.#turns.begin(wake)) return null
     this.#readSinceMs = this.#options.clock.monotonicMs()
     const nowMs = this.#options.clock.wallMs()
-    const offset = this.#records!.nextOffset(nowMs, this.#options.settings())
+    const logEnd = this.partition.readableEnd(this.reader)
+    const offset = this.#records!.takeTurn(nowMs, { rules: this.#options.settings(), logEnd })
     return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
 
@@ -318,7 +321,7 @@ export class SharePartition implements PartitionListener {
   #changed(): void {
     if (this.#error !== null) return
     this.#letters.check()
-    this.#checkStall()
+    if (this.#records !== null) this.#bounds.check(this.#records, this.#options.settings())
     if (!this.#isWriteAsked && !this.#isWriting && this.#isUnsaved) this.#storeSoon()
     this.#setExpiry()
   }
@@ -330,17 +333,6 @@ export class SharePartition implements PartitionListener {
       this.#isWriteAsked = false
       if (this.#error === null) void this.#store(this.#records!)
     })
-  }
-
-  #checkStall(): void {
-    const wasStalled = this.#isStalled
-    this.#isStalled = this.#records?.isFull === true
-    if (wasStalled || !this.#isStalled) return
-    this.#options.counters.stalls++
-    this.#options.logger.warn(
-      'A share group reads no new records of a partition until some delayed ones are finished: too many are scattered in it. Add partitions, or give delayed records a topic of their own',
-      this.#logFields,
-    )
   }
 
   get #isUnsaved(): boolean {

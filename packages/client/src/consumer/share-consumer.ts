@@ -303,18 +303,16 @@ export class ShareConsumer {
     delivery: Delivery,
     { handler, backoffMs }: { handler: (record: ShareRecord) => unknown; backoffMs: (deliveryCount: number) => number },
   ): Promise<void> {
-    const { record, held, session } = delivery
+    const { record } = delivery
     const startMs = this.#nowMs
     try {
       await handler(record)
       record.accept()
     } catch (cause) {
       const error = cause instanceof Error ? cause : new Error(String(cause))
-      const { topic, partition, offset, deliveryCount } = record
+      const { topic, partition, offset } = record
       this.#client.events.tell({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
-      const comesAgain =
-        !held.isSettled && !held.isLost && deliveryCount < (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
-      const delayMs = comesAgain && !this.#stopping.signal.aborted ? backoffMs(deliveryCount) : 0
+      const delayMs = this.#pauseMsOf(delivery, backoffMs)
       if (delayMs > 0)
         this.#backingOff.set(
           delivery,
@@ -323,6 +321,21 @@ export class ShareConsumer {
       else record.release()
     } finally {
       this.#ready.prefetch.handled(this.#nowMs - startMs)
+    }
+  }
+
+  /** 0 if the record does not come again, or cannot wait here. An error of `backoffMs` ends the calls that read. */
+  #pauseMsOf(
+    { record: { deliveryCount }, held, session }: Delivery,
+    backoffMs: (deliveryCount: number) => number,
+  ): number {
+    const isLast = deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
+    if (isLast || held.isSettled || held.isLost || this.#stopping.signal.aborted) return 0
+    try {
+      return backoffMs(deliveryCount)
+    } catch (error) {
+      this.#fail(error as Error)
+      return 0
     }
   }
 

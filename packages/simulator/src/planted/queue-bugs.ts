@@ -3,18 +3,6 @@ import type { PlantedBug } from './bugs.ts'
 
 export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
-    name: 'superseded-change-retried',
-    focus: 'share-groups',
-    what: 'A reloaded group coordinator retries the end of an earlier initialization forever, so members never get a partition',
-    edits: [
-      {
-        file: 'broker/src/coordinator/group/share/stored-partition-changes.ts',
-        from: "new ProtocolError('FENCED_STATE_EPOCH')",
-        to: "new ProtocolError('NOT_COORDINATOR')",
-      },
-    ],
-  },
-  {
     name: 'unprocessed-record-counts',
     focus: 'queues',
     what: 'A record that no handler has seen uses up a delivery when it goes back',
@@ -154,18 +142,6 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
         file: 'broker/src/share/in-flight-records.ts',
         from: 'if (hasDeadLetters !== true) this.#finished.add(',
         to: 'this.#finished.add(',
-      },
-    ],
-  },
-  {
-    name: 'lag-misses-unconfirmed-write',
-    focus: 'queues',
-    what: 'Records that a write without a response has finished stay in the lag',
-    edits: [
-      {
-        file: 'broker/src/share/in-flight-records.ts',
-        from: 'isStored && this.#finished.count === 0',
-        to: 'isStored',
       },
     ],
   },

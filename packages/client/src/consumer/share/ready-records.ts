@@ -2,6 +2,9 @@
  * Owns the hand-over of delivered records to free handlers. A record that finds none waits for a moment: it was prefetched, or several
  * brokers have responded at once. Then it goes back to its broker for other members, without counting as a delivery. Kafka's brokers cannot
  * take it back like that, so their records wait for a handler of this member.
+ *
+ * The broker that responds first would always fill the free handlers, and starve the partitions of the others. So a broker whose records
+ * went back gets a head start the next time that a handler is free.
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
@@ -19,6 +22,8 @@ export interface ReadyRecordsOptions {
 
 /** How long a record waits for a handler. */
 const READY_MS_MAX = 100
+/** How long the other sessions wait for one that has a head start. */
+const HEAD_START_MS_MAX = 100
 
 export class ReadyRecords {
   readonly prefetch = new Prefetch()
@@ -27,6 +32,9 @@ export class ReadyRecords {
   #ready: { readonly delivery: Delivery; readonly sinceMs: number }[] = []
   /** The free handlers. */
   readonly #waiting = new Set<Deferred<Delivery>>()
+  /** The sessions whose records went back, and that have not had their head start. Oldest first. */
+  readonly #passedOver = new Set<ShareSession>()
+  #headStart: { readonly session: ShareSession; readonly timer: Timer } | null = null
   #timer: Timer | null = null
   #failure: Error | null = null
 
@@ -34,12 +42,13 @@ export class ReadyRecords {
     this.#options = options
   }
 
-  wantedCount({ deliveriesMax }: ShareSession): number {
+  wantedCount(session: ShareSession): number {
     const free = this.#waiting.size
-    if (free === 0) return 0
-    return Math.min(this.#options.recordsMax, free + (deliveriesMax === null ? 0 : this.prefetch.count(free)))
+    if (free === 0 || (this.#headStart?.session ?? session) !== session) return 0
+    return Math.min(this.#options.recordsMax, free + (session.deliveriesMax === null ? 0 : this.prefetch.count(free)))
   }
 
+  /** The records of one response. */
   add(deliveries: readonly Delivery[]): void {
     const sinceMs = this.#options.clock.monotonicMs()
     for (const delivery of deliveries) {
@@ -50,6 +59,7 @@ export class ReadyRecords {
         waiting.resolve(delivery)
       }
     }
+    if (this.#headStart?.session === deliveries[0]?.session) this.#endHeadStart()
     this.#returnLater()
   }
 
@@ -64,6 +74,7 @@ export class ReadyRecords {
     }
     const waiting = deferred<Delivery>()
     this.#waiting.add(waiting)
+    this.#beginHeadStart()
     this.#options.onWanted()
     const abort = (): void => {
       this.#waiting.delete(waiting)
@@ -83,6 +94,7 @@ export class ReadyRecords {
     this.#failure = error
     for (const waiting of this.#waiting) waiting.reject(error)
     this.#waiting.clear()
+    this.#endHeadStart()
     return true
   }
 
@@ -94,10 +106,24 @@ export class ReadyRecords {
       if (held.isLost) return false
       if (sinceMs > untilMs || session.deliveriesMax === null) return true
       session.records.acknowledge(held, 'unprocessed')
+      this.#passedOver.add(session)
       this.prefetch.reset()
       return false
     })
     this.#returnLater()
+  }
+
+  #beginHeadStart(): void {
+    const [session] = this.#passedOver
+    if (session === undefined || this.#headStart !== null) return
+    this.#passedOver.delete(session)
+    this.#headStart = { session, timer: this.#options.timers.after(HEAD_START_MS_MAX, () => this.#endHeadStart()) }
+  }
+
+  #endHeadStart(): void {
+    this.#headStart?.timer.cancel()
+    this.#headStart = null
+    if (this.#waiting.size > 0) this.#options.onWanted()
   }
 
   #returnLater(): void {

@@ -65,9 +65,9 @@ class Scene {
   }
 
   /** The share coordinator has answered the oldest question. */
-  end(done?: TopicPartitions): void {
+  end(done?: TopicPartitions): string | null {
     const { partitions, ...asked } = this.asked.shift()!
-    this.act<null>((group, ticket) => group.endInitialization({ ...asked, done: done ?? partitions }, ticket))
+    return this.act<null>((group, ticket) => group.endInitialization({ ...asked, done: done ?? partitions }, ticket))
   }
 
   act<Reply>(act: (group: Parameters<Parameters<GroupMachine['ofShareGroup']>[2]>[0], ticket: Ticket<Reply>) => Step) {
@@ -242,7 +242,7 @@ test('a new coordinator asks again for states that may not be there, and ignores
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
   scene.failOver()
-  scene.end()
+  assert.equal(scene.end(), 'FENCED_STATE_EPOCH', 'Another error would be retried forever')
   assert.deepEqual(scene.told('A', 2), [3, null])
   assert.deepEqual(
     scene.asked.map(({ stateEpoch }) => stateEpoch),
