@@ -9,6 +9,7 @@ import type { ListedGroup } from './group.ts'
 import type { ListFilters } from './group-admin.ts'
 import { GroupMachine, type GroupProgress } from './group-machine.ts'
 import { type GroupSettings, GroupSettingsReader } from './group-settings.ts'
+import { LateCopies } from './late-copies.ts'
 import type { Initialization } from './share/share-group-context.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
@@ -29,10 +30,11 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     const settings = (groupId: string) => reader.of(groupId)
     const environment = { image, settings, newUuid: () => javaUuid(random) }
     const expiryCheckIntervalMs = () => config().int('offsets.retention.check.interval.ms')
+    const lateCopies = new LateCopies()
     super({
       ...parts,
       topicName: OFFSETS_TOPIC,
-      makeMachine: () => new GroupMachine({ environment, expiryCheckIntervalMs, initializeShares }),
+      makeMachine: () => new GroupMachine({ environment, expiryCheckIntervalMs, initializeShares, lateCopies }),
       settings: () => ({
         commitTimeoutMs: config().int('offsets.commit.timeout.ms'),
         codec: codecOf(config().int('offsets.topic.compression.codec')) ?? 'none',

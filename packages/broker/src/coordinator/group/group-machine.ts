@@ -95,6 +95,8 @@ export interface GroupMachineOptions {
   readonly expiryCheckIntervalMs: () => number
   /** Asks the share coordinator to make states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
+  /** Shared by the machines of a broker, because a stale request can arrive after its partition was reloaded. Default: its own. */
+  readonly lateCopies?: LateCopies
 }
 
 export class GroupMachine implements Machine {
@@ -102,10 +104,11 @@ export class GroupMachine implements Machine {
   readonly #groups: Groups
   readonly #offsets = new GroupOffsets()
   readonly #cleanup: Cleanup
-  readonly #lateCopies = new LateCopies()
+  readonly #lateCopies: LateCopies
 
   constructor(options: GroupMachineOptions) {
     const { environment } = options
+    this.#lateCopies = options.lateCopies ?? new LateCopies()
     this.#environment = {
       image: () => environment.image(),
       settings: (groupId) => environment.settings(groupId),

@@ -1,6 +1,6 @@
 /**
  * Finds requests that come late: the client has taken the connection for broken and has asked again on a newer one, and what it sent
- * on the old one arrives after that. Owns which connection each client of a machine has used last. It is not in the log.
+ * on the old one arrives after that. Owns which connection each client of a broker has used last. It is not in the log.
  *
  * A client may also have several connections. So a request on an older one is refused once: a client that still uses this
  * connection asks again there.
