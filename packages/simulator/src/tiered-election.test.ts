@@ -1,6 +1,8 @@
 /** The first batches at a new leader of a tiered partition: none is rejected while the next one in flight is accepted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
@@ -83,4 +85,28 @@ test('while the object store is down, an empty log delays the other topics of a 
     assert.deepEqual(await time.until(Promise.all([send(), send('plain')])), [-1, offset])
     assert.ok(time.monotonicMs() - beganMs < delayMsMax)
   }
+})
+
+test('a new leader retries a failed read of its manifest without waiting for a producer or the next run', async (t) => {
+  await using w = await tieredWorld({
+    replicas: [1, 2, 3],
+    settings: { 'remote.log.manager.task.interval.ms': '30000' },
+  })
+  const { cluster } = w
+  const { time, objects } = cluster
+  await time.run(10_000)
+  objects.latencyMs.get = 50
+  const get = objects.get.bind(objects)
+  const failing: ObjectStore['get'] = (key, range) =>
+    key.endsWith(MANIFEST_NAME) ? Promise.reject(new ObjectStoreError('Slow down', 'unavailable')) : get(key, range)
+  const mocked = t.mock.method(objects, 'get', failing)
+  await cluster.stopBroker(1)
+  await time.run(2000)
+  assert.ok(mocked.mock.calls.some(({ arguments: [key] }) => key.endsWith(MANIFEST_NAME)))
+  mocked.mock.restore()
+  await time.run(10_000)
+  const send = await sender(w, 2)
+  const first = send()
+  await time.run(200)
+  assert.deepEqual(await time.until(Promise.all([first, send()])), [0, 1])
 })

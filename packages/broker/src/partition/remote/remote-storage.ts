@@ -181,6 +181,11 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         work.writer.rollInTime()
         continue
       }
+      // Producers wait only seconds for the manifest, so a read that has failed is retried long before the next run.
+      if (work.remote.comparison.isRecent && work.remote.foundSegments === null) {
+        work.leaderEpoch = -1
+        work.takeoverEpoch = -1
+      }
       if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) this.#due.add(work)
     }
     this.#beginNext()
