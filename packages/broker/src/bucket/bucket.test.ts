@@ -329,6 +329,31 @@ test('an id is claimed once, and not after the sweep of unknown topics has delet
   await assert.rejects(assertNotSwept(access, topic), /deleted the copy/)
 })
 
+test('the sweep of unknown topics spares a topic that is created while it deletes the claim', async () => {
+  await using bucket = await filled()
+  const { access, store } = bucket
+  const { clusterId } = bucket.place
+  const topic = await stageTopic(access, { clusterId, origin: 'test' })
+  await stagePartition(access, { source: access, recovered: await bucket.recover(), topic, partition: 0 })
+  let [nowMs, isCreated] = [0, false]
+  const slow: ObjectStore['delete'] = (keys) => {
+    isCreated = true
+    return store.delete(keys)
+  }
+  const deleted = new DeletedTopics({
+    store: { list: (prefix, options) => store.list(prefix, options), delete: slow },
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    logger: new MemoryLogger(),
+    image: () => ({ clusterId, topicsById: new Map() }),
+    hasTopic: async (id) => id !== topic.topicId || isCreated,
+  })
+  await deleted.sweep(() => false)
+  nowMs = 3 * 24 * 3_600_000
+  await deleted.sweep(() => false)
+  assert.equal(isCreated, true)
+  assert.equal((await readPartition(access, { ...topic, partition: 0 })).manifest?.segments.length, 6)
+})
+
 test('a partition whose records were all deleted keeps its next offset', async () => {
   await using bucket = await filled()
   const { world, client } = bucket

@@ -78,10 +78,14 @@ export class DeletedTopics {
   }
 
   async #deleteAll(topicId: Uuid, prefix: string): Promise<void> {
-    const { store, logger, probes } = this.#options
+    const { store, logger, probes, hasTopic } = this.#options
     probes?.reach('remote.topic-cleanup-begun')
     // An attach may still be copying into this folder, and must notice that its copy is incomplete.
-    if (!this.#seen.has(topicId)) await store.delete([prefix + ORIGIN_NAME])
+    if (!this.#seen.has(topicId)) {
+      await store.delete([prefix + ORIGIN_NAME])
+      // It may have created the topic before that took effect.
+      if (await hasTopic(topicId)) return
+    }
     let count = 0
     for (;;) {
       const page = await store.list(prefix)
