@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
 import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
 import { Kafka } from '@ottla/client/kafka.ts'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
 import kafkajs from 'kafkajs'
@@ -208,6 +209,25 @@ test('a new share group gets what is sent after its consumer was returned, altho
   await producer.send('orders', { value: 'before' })
   const consumer = await kafka.shareConsumer({ group: 'mails', topics: ['missing', 'orders'] })
   await producer.send('orders', { value: 'after' })
+  const seen = handled(consumer)
+  await cluster.caughtUp('mails')
+  assert.deepEqual(seen, ['after'])
+})
+
+test('a new share group also gets what is sent to a partition that cached metadata lacks', async () => {
+  await using cluster = await TestCluster.start({ topics })
+  await using kafka = clientOf(cluster)
+  await using other = clientOf(cluster, 'other')
+  await (await kafka.producer()).send('orders', { value: 'before' })
+  await (await other.admin()).createPartitions([{ name: 'orders', total: 2 }])
+  const producer = await other.producer()
+  await producer.send('orders', { partition: 1, value: 'before' })
+  // With a member that has never fetched, the next one gets its assignment with the first heartbeat.
+  const idle = ShareConsumer.join(await other.client(), { group: 'mails', topics: ['orders'] })
+  while (idle.assignment.length < 2) await cluster.records('orders')
+  cluster.delayResponses('Metadata', { delayMs: 300, clientId: 'shop', count: 1 })
+  const consumer = await kafka.shareConsumer({ group: 'mails', topics: ['orders'] })
+  await producer.send('orders', { partition: 1, value: 'after' })
   const seen = handled(consumer)
   await cluster.caughtUp('mails')
   assert.deepEqual(seen, ['after'])

@@ -198,6 +198,10 @@ export class ShareConsumer {
   async #tryToStart(signal: AbortSignal): Promise<boolean> {
     if (!this.#membership.hasJoined) return false
     if (this.#assigned.length === 0) return !this.#membership.hasTopics
+    // Cached metadata may lack partitions, which would get their start offsets only with a later fetch.
+    const [refreshed] = await Promise.allSettled([this.#client.metadata.refresh({ signal })])
+    if (refreshed.status === 'rejected') return false
+    this.#arrange()
     const opening = this.#partitions.keys().map((nodeId) => this.#sessions.get(nodeId)!.session.open(signal))
     return (await Promise.allSettled(opening)).every((one) => one.status === 'fulfilled' && one.value)
   }
