@@ -21,6 +21,7 @@ function copyOf(value: unknown, copies: Map<object, object>, depth: number): unk
   const known = copies.get(value)
   if (known !== undefined) return known
   if (Array.isArray(value)) {
+    if ('toJSON' in value) return value
     const items: unknown[] = []
     copies.set(value, items)
     for (const item of value) items.push(copyOf(item, copies, depth + 1))

@@ -88,3 +88,12 @@ test('what JSON.stringify keeps is written, also from a snapshot', () => {
   const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }
   assert.deepEqual(moved({}, snapshot({ id: rawJSON('12') })), { id: 12 })
 })
+
+test('the snapshot of an array with toJSON is encoded like the array', () => {
+  class Path extends Array<string> {
+    toJSON(): string {
+      return this.join('/')
+    }
+  }
+  assert.deepEqual(moved({}, snapshot({ path: Path.of('a', 'b') })), { path: 'a/b' })
+})
