@@ -521,7 +521,7 @@ describe('the console', available, () => {
 
   test('a queue shows its dead jobs, and a button sends them back', async () => {
     const host = { client: async () => console.client, closing: new AbortController().signal }
-    const queue = new Queue(host, 'mails', { value: formats.text })
+    const queue = new Queue(host, 'letters', { value: formats.text })
     await queue.add('bad')
     const stopping = new AbortController()
     const fail = (): never => {
@@ -529,7 +529,7 @@ describe('the console', available, () => {
       throw new Error('No such mailbox')
     }
     await assert.rejects(queue.work(fail, { attempts: 1, signal: stopping.signal }), { name: 'AbortError' })
-    const page = await console.open('/groups/mails')
+    const page = await console.open('/groups/letters')
     const button = page.getByRole('button', { name: 'Retry dead jobs' })
     await button.waitFor()
     assert.deepEqual(await page.locator('.jobs dd').allTextContents(), ['0', '0', '–', '1'])
