@@ -22,6 +22,8 @@ import type { MetadataStore } from '../store/metadata-store.ts'
 import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
+/** After a directory has rejected a generation. Until it accepts one, restored data that have caught up still look like an old copy. */
+const RETRY_MS = 500
 
 /** A log directory, as far as this file needs it. */
 export interface NotingDirectory {
@@ -48,6 +50,7 @@ export class DataGenerations implements AsyncDisposable {
   readonly #options: DataGenerationsOptions
   readonly #stop = new AbortController()
   #running: Promise<void> = Promise.resolve()
+  #isNoted = true
 
   constructor(options: DataGenerationsOptions) {
     this.#options = options
@@ -74,9 +77,9 @@ export class DataGenerations implements AsyncDisposable {
     const { signal } = this.#stop
     try {
       for (;;) {
-        await timers.sleep(INTERVAL_MS, { signal })
+        await timers.sleep(this.#isNoted ? INTERVAL_MS : RETRY_MS, { signal })
         // No other replica is newer while there is no other broker.
-        if (watcher.image.brokers.size > 1) await this.#rise()
+        if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#rise()
       }
     } catch (error) {
       if (signal.aborted) return
@@ -92,7 +95,8 @@ export class DataGenerations implements AsyncDisposable {
   /** The revision of the store is higher than the last generation, at least because that was told. */
   async #rise(): Promise<void> {
     const { revision } = this.#options.watcher.image
-    if (await this.#note(revision)) await this.#tell(revision)
+    this.#isNoted = await this.#note(revision)
+    if (this.#isNoted) await this.#tell(revision)
   }
 
   /** False if a directory does not take it, on a full disk, say. Then the store keeps the last one that all directories have. */
