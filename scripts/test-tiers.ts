@@ -45,7 +45,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'broker: whole', files: [`${BROKER}/*`] },
     { name: 'broker: partitions, metadata', files: [`${BROKER}/{partition,metadata}/**/*`] },
     { name: 'broker: requests', files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata)/**/*`] },
-    { name: 'cli, console, nestjs', files: ['packages/{cli,console,nestjs}/src/**/*'] },
+    { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
     // These inspect their process: the first counts its timers and sockets, the second searches its heap.
@@ -76,7 +76,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'clusters of processes',
       files: [
-        ...within(BROKER, 'process-cluster', 'process-console'),
+        ...within('packages/server/src', 'supervisor/supervisor', 'host/service-host'),
         ...within('interop', 'several-brokers', 'growth/execution'),
       ],
       cores: 0.6,
@@ -104,7 +104,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'child processes',
       files: [
-        `${BROKER}/main`,
+        'packages/server/src/main',
         ...within('packages/base/src', 'disk/node-disk', 'network/node-network', 'process/end-process'),
         ...within('packages/bench/src', 'child', 'run', 'start-budget'),
         ...within('packages/cli/src', 'completion', 'run'),

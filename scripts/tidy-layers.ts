@@ -56,10 +56,11 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
         'retry.ts',
         'sasl.ts',
       ],
-      console: ['server/settings.ts', 'server/thread/console-thread.ts', 'server/thread/messages.ts'],
     },
     inTests: { client: ['admin/task-failures.ts', 'fake-broker.ts', 'producer/producer.ts'] },
   },
+  // `ottla start`: the processes of brokers, and the host of services.
+  server: { imports: ['base', 'protocol', 'client', 'broker', 'console'] },
   // The entry points of the installed package only export from these packages.
   ottla: { imports: ['client', 'protocol'], only: { broker: ['broker.ts', 'config.ts', 'local-cluster.ts'] } },
   // A transport for an application of NestJS, on the client.
@@ -191,7 +192,7 @@ const ROOMS: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
 }
 
-/** `main.ts`, `broker.ts` and the other files directly in `src`. */
+/** `broker.ts` and the other files directly in `src`. */
 const TOP: BrokerPart = { path: '', name: 'top', level: 6, connects: true }
 
 export function layerFindings(units: readonly SourceUnit[]): Finding[] {
@@ -218,7 +219,6 @@ function whyNot(from: string, to: string): string | null {
   if (files === undefined && (imports === '*' || imports.includes(target))) return null
   if (files === undefined) return `${source} may not import ${target}`
   if (!files.includes(insidePackage(to))) return `${source} may import only ${files.join(', ')} of ${target}`
-  if (source === 'broker' && target === 'console' && brokerPart(from) !== TOP) return `${from} may not know the console`
   if (source === 'broker' && brokerPart(from)?.connects !== true) return `${from} may not open connections`
   return null
 }

@@ -61,10 +61,10 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/broker/src/metadata/store/sqlite-store.ts': ['node:sqlite'],
   'packages/broker/src/metadata/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // These files read the arguments, handle signals and set the exit code.
-  'packages/broker/src/main.ts': ['process'],
-  'packages/broker/src/start-arguments.ts': ['process'],
-  'packages/broker/src/start-command.ts': ['process', 'Promise.withResolvers'],
-  'packages/broker/src/broker-process.ts': ['process'],
+  'packages/server/src/main.ts': ['process'],
+  'packages/server/src/start-arguments.ts': ['process'],
+  'packages/server/src/start-command.ts': ['process', 'Promise.withResolvers'],
+  'packages/server/src/supervisor/broker-main.ts': ['process'],
   'packages/broker/src/default-ports.ts': ['process'],
   'packages/cli/src/main.ts': ['process'],
   // It runs before packages/base is loaded.

@@ -56,6 +56,8 @@ describe('layers', () => {
     ['packages/broker/src/partition/a.test.ts', '@ottla/client/metadata.ts'],
     ['packages/broker/src/handlers/a.ts', '@ottla/client/connection.ts'],
     ['packages/broker/src/broker.ts', '@ottla/bench/b.ts'],
+    ['packages/broker/src/broker.ts', '@ottla/console/b.ts'],
+    ['packages/broker/src/broker.ts', '@ottla/server/b.ts'],
     ['packages/bench/src/a.ts', '../../../interop/data.ts'],
     ['packages/broker/src/log/a.ts', '../metadata/b.ts'],
     ['packages/broker/src/log/a.ts', '../partition/b.ts'],
@@ -96,7 +98,7 @@ describe('layers', () => {
     ['packages/broker/src/security/a.ts', '../config.ts'],
     ['packages/broker/src/config/a.ts', '../metadata/image/metadata-image.ts'],
     ['packages/broker/src/broker.ts', './network/b.ts'],
-    ['packages/broker/src/main.ts', './broker.ts'],
+    ['packages/server/src/main.ts', '@ottla/broker/broker.ts'],
     ['packages/bench/src/a.ts', '@ottla/broker/broker.ts'],
     ['packages/bench/src/a.ts', '../../../interop/apache-kafka.ts'],
     ['interop/a.ts', '@ottla/broker/broker.ts'],
@@ -200,7 +202,7 @@ describe('purity', () => {
   test('an adapter may use what it is for, and nothing else', () => {
     const text = "import { DatabaseSync } from 'node:sqlite'\nimport fs from 'node:fs'\n"
     assert.deepEqual(broken('packages/broker/src/metadata/store/sqlite-store.ts', text), ['2 purity'])
-    assert.deepEqual(broken('packages/broker/src/main.ts', 'process.exitCode = 1\n'), [])
+    assert.deepEqual(broken('packages/server/src/main.ts', 'process.exitCode = 1\n'), [])
     assert.deepEqual(broken('packages/broker/src/broker.ts', 'process.exitCode = 1\n'), ['1 purity'])
   })
 })

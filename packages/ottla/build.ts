@@ -29,9 +29,10 @@ const PUBLIC = {
   nestjs: join(SOURCES, 'nestjs/src/index.ts'),
 }
 const BROKER = join(SOURCES, 'broker/src/')
+const SERVER = join(SOURCES, 'server/src/')
 const PAGES = join(SOURCES, 'console/src/pages')
 const STACK = join(SOURCES, 'ottla/src/async-disposable-stack.ts')
-const COMMAND = { start: join(SOURCES, 'broker/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
+const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
 
 /** The code names the modules of threads and processes as `new URL('./name.ts', import.meta.url)`. Each becomes a file of its own. */
 const THREAD_MODULE = /new URL\('\.\/([\w-]+)\.ts', import\.meta\.url\)/g
@@ -114,7 +115,7 @@ function readOnce(code: string, [line, name, source]: RegExpExecArray, index: nu
 }
 
 /** What every start of a broker loads, with all that these files import. */
-const START_COMMAND = join(BROKER, 'start-command.ts')
+const START_COMMAND = join(SERVER, 'start-command.ts')
 const STARTED = [COMMAND.start, START_COMMAND, join(BROKER, 'broker.ts'), join(BROKER, 'log/journal/journal.ts')]
 
 /** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
@@ -129,7 +130,7 @@ const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },
-  { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) },
+  { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) && !id.startsWith(SERVER) },
   {
     name: 'log',
     entries: STARTED,

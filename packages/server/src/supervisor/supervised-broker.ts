@@ -8,13 +8,13 @@ import type { ChildProcess, ChildProcesses } from '@ottla/base/process/child-pro
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
-import type { BrokerReady, BrokerTraffic, FromBroker, LogSettings, ToBroker } from './broker-messages.ts'
-import type { MetadataStore } from './metadata/store/metadata-store.ts'
-import type { StoreReply } from './metadata/store/shared/store-calls.ts'
-import { StoreServer } from './metadata/store/shared/store-server.ts'
-import { SignsOfLife } from './signs-of-life.ts'
-import { BrokerProcessError, type Explanation } from './start-errors.ts'
-import type { StartOptions } from './start-options.ts'
+import type { MetadataStore } from '@ottla/broker/metadata/store/metadata-store.ts'
+import type { StoreReply } from '@ottla/broker/metadata/store/shared/store-calls.ts'
+import { StoreServer } from '@ottla/broker/metadata/store/shared/store-server.ts'
+import type { StartOptions } from '@ottla/broker/start-options.ts'
+import { BrokerProcessError, type Explanation } from '../start-errors.ts'
+import type { BrokerReady, BrokerTraffic, FromBroker, LogSettings, ToBroker } from './ipc-messages.ts'
+import { SignsOfLife } from './watchdog.ts'
 
 export interface KeptBrokerOptions {
   /** For logs, `ps` and `top`: the name of its directory. */
@@ -134,7 +134,7 @@ export class KeptBroker implements AsyncDisposable {
   /** One process, from its start to its end. */
   async #run(): Promise<Explanation> {
     const { name, store, timers, logger, children, mayStart } = this.#options
-    const child = children.start(new URL('./broker-process.ts', import.meta.url), name)
+    const child = children.start(new URL('./broker-main.ts', import.meta.url), name)
     this.#child = child
     logger.info('A broker starts in a process of its own', { process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { VERSION } from '@ottla/base/version.ts'
-import { Broker } from './broker.ts'
+import { Broker } from '@ottla/broker/broker.ts'
 
 test('a broker whose standard output takes nothing serves all the same, and stops in order', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',

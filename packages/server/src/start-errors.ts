@@ -1,12 +1,12 @@
 /** Says why a broker could not start or go on, and chooses the exit code of its process. */
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import { NetworkError } from '@ottla/base/network/network.ts'
-import { ConfigError } from './config.ts'
-import { DocumentError } from './metadata/image/documents.ts'
-import { UnsupportedFeatureError } from './metadata/image/features.ts'
-import { DuplicateBrokerError, UnregisteredBrokerError } from './metadata/membership/registration.ts'
-import { StoreBroken, StoreUnavailable } from './metadata/store/metadata-store.ts'
-import { LogDirectoryError } from './partition/storage/log-directories.ts'
+import { ConfigError } from '@ottla/broker/config.ts'
+import { DocumentError } from '@ottla/broker/metadata/image/documents.ts'
+import { UnsupportedFeatureError } from '@ottla/broker/metadata/image/features.ts'
+import { DuplicateBrokerError, UnregisteredBrokerError } from '@ottla/broker/metadata/membership/registration.ts'
+import { StoreBroken, StoreUnavailable } from '@ottla/broker/metadata/store/metadata-store.ts'
+import { LogDirectoryError } from '@ottla/broker/partition/storage/log-directories.ts'
 
 export interface Explanation {
   readonly text: string

@@ -4,7 +4,7 @@
  */
 import { endProcess } from '@ottla/base/process/end-process.ts'
 import { nodeBackgroundThreads } from '@ottla/base/threads/node-background-thread.ts'
-import { StoreThread } from './metadata/store/shared/threaded-store.ts'
+import { StoreThread } from '@ottla/broker/metadata/store/shared/threaded-store.ts'
 
 /** With these options the command starts no single broker on a disk. */
 const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--help|-h|--version|-V|--warm)$)/

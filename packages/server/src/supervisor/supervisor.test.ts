@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { MemoryStore } from './metadata/store/memory-store.ts'
-import { ProcessCluster } from './process-cluster.ts'
-import { FakeChildren, READY } from './testing/fake-children.ts'
+import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { FakeChildren, READY } from '../testing/fake-children.ts'
+import { ProcessCluster } from './supervisor.ts'
 
 async function startTwo(disk = new MemoryDisk()) {
   const [time, children, stopping] = [new FakeTime(), new FakeChildren(), new AbortController()]

@@ -5,9 +5,9 @@ import { nearest } from '@ottla/base/nearest.ts'
 import { util } from '@ottla/base/node-modules.ts'
 import { decodeText } from '@ottla/base/text-file-decoding.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
-import type { LogSettings } from './broker-messages.ts'
-import { isSecret, seemsToProtect, settingsFromEnvironment } from './config.ts'
-import type { StartOptions } from './start-options.ts'
+import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/broker/config.ts'
+import type { StartOptions } from '@ottla/broker/start-options.ts'
+import type { LogSettings } from './supervisor/ipc-messages.ts'
 
 export const HELP = `Usage: ottla start [server.properties ...] [options]
 
@@ -110,7 +110,7 @@ export function startOptions({ values, positionals }: StartArguments): StartOpti
 export async function withNamedValues(options: StartOptions): Promise<StartOptions> {
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
-  const { withProvidedValues } = await import('./config/providers.ts')
+  const { withProvidedValues } = await import('@ottla/broker/config/providers.ts')
   const readFile = (path: string): string => decodeText(new NodeDisk().readFile(path)).text
   return withProvidedValues(options, { readFile, environment: process.env })
 }

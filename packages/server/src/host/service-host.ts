@@ -6,15 +6,15 @@
 import type { HttpAnswer, HttpRequest } from '@ottla/base/network/http-server.ts'
 import { type Connection, NetworkError } from '@ottla/base/network/network.ts'
 import { NodeNetwork } from '@ottla/base/network/node-network.ts'
+import type { Broker } from '@ottla/broker/broker.ts'
+import { BrowserConnections } from '@ottla/broker/network/browser-connections.ts'
+import { configFor, type StartOptions } from '@ottla/broker/start-options.ts'
 import type { ConsoleSettings } from '@ottla/console/server/settings.ts'
 import type { ConsoleThread } from '@ottla/console/server/thread/console-thread.ts'
 import type { Caller } from '@ottla/console/server/thread/messages.ts'
-import type { Broker } from './broker.ts'
-import type { BrokerTraffic } from './broker-messages.ts'
-import type { ConsoleSources, ServingAddresses } from './console-sources.ts'
-import { consoleUrl, lacksPasswords, listenerForUsers } from './listeners-for-users.ts'
-import { BrowserConnections } from './network/browser-connections.ts'
-import { configFor, type StartOptions } from './start-options.ts'
+import type { BrokerTraffic } from '../supervisor/ipc-messages.ts'
+import type { ConsoleSources, ServingAddresses } from './broker-access.ts'
+import { consoleUrl, lacksPasswords, listenerForUsers } from './client-listeners.ts'
 
 const LOOPBACK = '127.0.0.1'
 const THIS_MACHINE = [LOOPBACK, '::1']
@@ -145,7 +145,7 @@ export class ProcessConsole implements AsyncDisposable {
     const [{ ConsoleThread }, { ConsoleSources }, { nodeBackgroundThreads: threads }, { systemTimers: timers }] =
       await Promise.all([
         import('@ottla/console/server/thread/console-thread.ts'),
-        import('./console-sources.ts'),
+        import('./broker-access.ts'),
         import('@ottla/base/threads/node-background-thread.ts'),
         import('@ottla/base/time/node-timers.ts'),
       ])

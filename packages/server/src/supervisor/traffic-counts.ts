@@ -1,6 +1,6 @@
 /** Counts the traffic of a broker in a process of its own, and asks for that of all brokers, for the console of this one. */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { BrokerTraffic, FromBroker } from './broker-messages.ts'
+import type { BrokerTraffic, FromBroker } from './ipc-messages.ts'
 
 /** A broker, as far as its bytes are counted. */
 export interface CountedBroker {

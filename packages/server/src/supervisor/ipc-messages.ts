@@ -3,10 +3,10 @@
  * other. All of it is plain data, as JSON.
  */
 import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
-import type { IgnoredKey } from './config.ts'
-import type { StoreQuestion, StoreReply } from './metadata/store/shared/store-calls.ts'
-import type { Explanation } from './start-errors.ts'
-import type { StartOptions } from './start-options.ts'
+import type { IgnoredKey } from '@ottla/broker/config.ts'
+import type { StoreQuestion, StoreReply } from '@ottla/broker/metadata/store/shared/store-calls.ts'
+import type { StartOptions } from '@ottla/broker/start-options.ts'
+import type { Explanation } from '../start-errors.ts'
 
 export interface LogSettings {
   readonly level: LogLevel

@@ -1,7 +1,7 @@
 /** Broker processes without a broker, whose messages and ends the test decides. */
 import { deferred } from '@ottla/base/deferred.ts'
 import type { ChildProcess, ChildProcesses } from '@ottla/base/process/child-processes.ts'
-import type { BrokerReady, FromBroker, ToBroker } from '../broker-messages.ts'
+import type { BrokerReady, FromBroker, ToBroker } from '../supervisor/ipc-messages.ts'
 
 export const READY: BrokerReady = { bootstrap: 'name:7000', port: 7000, httpPort: null, ignoredSettings: [] }
 

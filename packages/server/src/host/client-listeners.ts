@@ -1,8 +1,8 @@
 /** At which listeners people use the console, and where that is for their browsers. */
 import { parseJaas } from '@ottla/base/jaas.ts'
+import { type BrokerConfig, isEveryAddress, isLoopback, items, type Listener } from '@ottla/broker/config.ts'
+import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
 import type { SaslMechanism } from '@ottla/console/server/settings.ts'
-import { type BrokerConfig, isEveryAddress, isLoopback, items, type Listener } from './config.ts'
-import { bracketed, configFor, type StartOptions } from './start-options.ts'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
 const HTTP = 'HTTP'

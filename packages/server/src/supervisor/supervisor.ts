@@ -6,7 +6,6 @@
  */
 import { aborted, deferred } from '@ottla/base/deferred.ts'
 import type { ChildProcesses } from '@ottla/base/process/child-processes.ts'
-import type { BrokerReady, BrokerTraffic, LogSettings } from './broker-messages.ts'
 import {
   checkClusterOptions,
   isFormatted,
@@ -18,10 +17,11 @@ import {
   optionsOnEtcd,
   withEvenLeaders,
   withListenersOfFiles,
-} from './cluster-options.ts'
-import { portsFor } from './default-ports.ts'
-import { KeptBroker } from './kept-broker.ts'
-import { BrokerProcessError, type Explanation } from './start-errors.ts'
+} from '@ottla/broker/cluster-options.ts'
+import { portsFor } from '@ottla/broker/default-ports.ts'
+import { BrokerProcessError, type Explanation } from '../start-errors.ts'
+import type { BrokerReady, BrokerTraffic, LogSettings } from './ipc-messages.ts'
+import { KeptBroker } from './supervised-broker.ts'
 
 export interface ProcessClusterOptions extends LocalClusterOptions {
   /** For the processes of the brokers. This process uses `ports.logger`. */

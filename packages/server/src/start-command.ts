@@ -10,13 +10,13 @@ import { onTerminationSignal } from '@ottla/base/process/termination-signals.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { VERSION } from '@ottla/base/version.ts'
-import type { Broker } from './broker.ts'
-import { BROKERS_MAX, brokersFor, withListenersOfFiles } from './cluster-options.ts'
-import { metadataStorePlace } from './config.ts'
-import type { LocalCluster } from './local-cluster.ts'
-import type { StoreThread } from './metadata/store/shared/threaded-store.ts'
-import type { ProcessCluster } from './process-cluster.ts'
-import { ProcessConsole } from './process-console.ts'
+import type { Broker } from '@ottla/broker/broker.ts'
+import { BROKERS_MAX, brokersFor, withListenersOfFiles } from '@ottla/broker/cluster-options.ts'
+import { metadataStorePlace } from '@ottla/broker/config.ts'
+import type { LocalCluster } from '@ottla/broker/local-cluster.ts'
+import type { StoreThread } from '@ottla/broker/metadata/store/shared/threaded-store.ts'
+import { configFor, httpUrl, type StartOptions } from '@ottla/broker/start-options.ts'
+import { ProcessConsole } from './host/service-host.ts'
 import {
   HELP,
   logSettings,
@@ -27,14 +27,14 @@ import {
   withNamedValues,
 } from './start-arguments.ts'
 import { explained } from './start-errors.ts'
-import { configFor, httpUrl, type StartOptions } from './start-options.ts'
+import type { ProcessCluster } from './supervisor/supervisor.ts'
 
 /** Fills Node's compile cache with everything that a start loads. The installation calls it. */
 async function warm(): Promise<void> {
-  const { Broker } = await import('./broker.ts')
+  const { Broker } = await import('@ottla/broker/broker.ts')
   const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
   await broker[Symbol.asyncDispose]()
-  await import('./metadata/store/sqlite-store.ts')
+  await import('@ottla/broker/metadata/store/sqlite-store.ts')
 }
 
 interface RunOptions {
@@ -80,7 +80,9 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, ha
     // Brokers in processes of their own have a console each.
     const own = all.filter((broker): broker is Broker => 'partitions' in broker)
     const traffic =
-      'traffic' in started ? started.traffic : async () => (await import('./traffic-counts.ts')).trafficOf(own)
+      'traffic' in started
+        ? started.traffic
+        : async () => (await import('./supervisor/traffic-counts.ts')).trafficOf(own)
     const [first] = own
     const tellCaller = first && ((caller: Parameters<Broker['tellCaller']>[0]) => first.tellCaller(caller))
     const port = 'port' in started ? started.port : null
@@ -110,7 +112,7 @@ interface StartContext extends Pick<StartArguments, 'values'> {
 /** Loads only the code that is needed: the process that starts other processes has no broker. */
 async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
   if (values.brokers === undefined) {
-    const { Broker } = await import('./broker.ts')
+    const { Broker } = await import('@ottla/broker/broker.ts')
     return await Broker.start(storeThread === null ? options : await withStoreThread(options, storeThread))
   }
   const brokers = brokersAsked(values.brokers, options)
@@ -120,12 +122,12 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
     options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`)
   }
   if (values['in-process'] === true || brokers === 1) {
-    const { LocalCluster } = await import('./local-cluster.ts')
+    const { LocalCluster } = await import('@ottla/broker/local-cluster.ts')
     // A machine with one core has the listeners that one with more cores has.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }
-  const { ProcessCluster } = await import('./process-cluster.ts')
+  const { ProcessCluster } = await import('./supervisor/supervisor.ts')
   const { nodeChildProcesses } = await import('@ottla/base/process/node-child-processes.ts')
   const processes = {
     log: logSettings(values),

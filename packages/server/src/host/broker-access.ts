@@ -4,9 +4,11 @@
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
+import { optionsOfBroker } from '@ottla/broker/cluster-options.ts'
+import { type BrokerConfig, items, type Listener } from '@ottla/broker/config.ts'
+import type { ListenerTls } from '@ottla/broker/network/listener-tls.ts'
+import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
 import type { ConsoleSettings } from '@ottla/console/server/settings.ts'
-import { optionsOfBroker } from './cluster-options.ts'
-import { type BrokerConfig, items, type Listener } from './config.ts'
 import {
   forClients,
   hasCertifiedCallers,
@@ -16,9 +18,7 @@ import {
   passwordMechanisms,
   plainUsers,
   wantsCertificate,
-} from './listeners-for-users.ts'
-import type { ListenerTls } from './network/listener-tls.ts'
-import { bracketed, configFor, type StartOptions } from './start-options.ts'
+} from './client-listeners.ts'
 
 const LOOPBACK = '127.0.0.1'
 
@@ -120,7 +120,7 @@ async function certificatesOf(
   ports: StartOptions['ports'] = {},
 ): Promise<ListenerTls> {
   const [{ ListenerTls }, { NodeDisk }, { systemClock }, { systemTimers }] = await Promise.all([
-    import('./network/listener-tls.ts'),
+    import('@ottla/broker/network/listener-tls.ts'),
     import('@ottla/base/disk/node-disk.ts'),
     import('@ottla/base/time/clock.ts'),
     import('@ottla/base/time/node-timers.ts'),

@@ -7,13 +7,13 @@ import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
 import type { TlsIdentity } from '@ottla/base/network/tls/tls-settings.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { Broker } from '@ottla/broker/broker.ts'
+import { LocalCluster } from '@ottla/broker/local-cluster.ts'
+import { httpGet, httpGetOn, memoryBroker } from '@ottla/broker/testing/memory-broker.ts'
 import { BrokerConnection } from '@ottla/client/connection.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
-import { Broker } from './broker.ts'
-import { LocalCluster } from './local-cluster.ts'
-import { ProcessConsole } from './process-console.ts'
-import { httpGet, httpGetOn, memoryBroker } from './testing/memory-broker.ts'
-import { trafficOf } from './traffic-counts.ts'
+import { trafficOf } from '../supervisor/traffic-counts.ts'
+import { ProcessConsole } from './service-host.ts'
 
 /** A broker as `ottla start` starts it. */
 async function withConsole(settings: Record<string, string>, options: { port?: number } = { port: 0 }) {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { KeptBroker } from './kept-broker.ts'
-import { MemoryStore } from './metadata/store/memory-store.ts'
-import { FakeChildren, READY } from './testing/fake-children.ts'
+import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { FakeChildren, READY } from '../testing/fake-children.ts'
+import { KeptBroker } from './supervised-broker.ts'
 
 function keep() {
   const [time, children, logger] = [new FakeTime(), new FakeChildren(), new MemoryLogger()]
