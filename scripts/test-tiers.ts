@@ -42,14 +42,17 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'client', files: ['packages/client/src/**/*'] },
     { name: 'broker: log', files: [`${BROKER}/{log,testing}/**/*`] },
     { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share}/**/*`] },
-    { name: 'broker: whole', files: [`${BROKER}/*`] },
+    { name: 'broker: whole', files: [`${BROKER}/*`, `${BROKER}/{integration,lifecycle}/*`] },
     { name: 'broker: partitions, metadata', files: [`${BROKER}/{partition,metadata}/**/*`] },
-    { name: 'broker: requests', files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata)/**/*`] },
+    {
+      name: 'broker: requests',
+      files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata|integration|lifecycle)/**/*`],
+    },
     { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
     // These inspect their process: the first counts its timers and sockets, the second searches its heap.
-    { files: [`${BROKER}/broker-lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
+    { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
     {
       name: 'tools',
       files: [

@@ -128,6 +128,8 @@ const BROKER: readonly BrokerPart[] = [
   { path: 'handlers/', name: 'handlers', level: 4 },
   { path: 'network/', name: 'network', level: 5 },
   { path: 'admin/', name: 'admin', level: 5 },
+  { path: 'lifecycle/', name: 'top', level: 6, connects: true },
+  { path: 'integration/', name: 'top', level: 6, connects: true },
   // Shared by tests of all levels. No other file may import it.
   { path: 'testing/', name: 'testing', level: 7, connects: true },
 ]

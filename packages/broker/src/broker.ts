@@ -1,14 +1,14 @@
 /**
  * A broker, as a program or the command line uses it. `Broker.start` is the whole API for embedding: a broker on a disk, or one in
- * memory inside a test process. `broker-start.ts` has the order of a start.
+ * memory inside a test process. `lifecycle/startup.ts` has the order of a start.
  */
 
-import { BrokerLife } from './broker-life.ts'
-import { type Serving, startServing } from './broker-start.ts'
 import type { IgnoredKey } from './config.ts'
 import { portsFor } from './default-ports.ts'
-import { type ToldCaller, tellCaller } from './handlers/request/told-caller.ts'
+import { type ToldCaller, tellCaller } from './handlers/request/forwarded-principal.ts'
 import { TaskHealth } from './health/task-health.ts'
+import { BrokerLife } from './lifecycle/lifetime.ts'
+import { type Serving, startServing } from './lifecycle/startup.ts'
 import { verifyImage } from './metadata/image/verify-image.ts'
 import type { Partition } from './partition/partition.ts'
 import { type BrokerPorts, bracketed, configFor, type StartOptions } from './start-options.ts'

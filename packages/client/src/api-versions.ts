@@ -20,7 +20,7 @@ const ATTEMPTS_MAX = 2
 
 /** For whom the client asks, if it is the console of a broker. */
 export interface Caller {
-  /** Made by the broker of the console (handlers/request/told-caller.ts). */
+  /** Made by the broker of the console (handlers/request/forwarded-principal.ts). */
   readonly told: Buffer
   /** Whether a broker that does not understand it must not be used: it would give the caller the rights of this client. */
   readonly isRequired: boolean

@@ -9,8 +9,8 @@ import type { RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/c
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'
+import { callerIn } from './request/forwarded-principal.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
-import { callerIn } from './request/told-caller.ts'
 
 type Request = RequestOf<typeof ApiVersions>
 type Response = ResponseInputOf<typeof ApiVersions>

@@ -1,6 +1,6 @@
 /**
  * Runs all links of the cluster on this broker: reads the sources for the partitions that it leads, and does the upkeep while it is the
- * controller. `broker-links.ts` loads this file with the first link.
+ * controller. `lifecycle/lazy-links.ts` loads this file with the first link.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'

@@ -4,7 +4,7 @@
  */
 import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
-import type { ToldCaller } from './told-caller.ts'
+import type { ToldCaller } from './forwarded-principal.ts'
 
 export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 

@@ -3,7 +3,7 @@ import { keptText } from '@ottla/base/kept-text.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
 import { KnownRights } from '../../security/known-rights.ts'
 import type { RequestBytes, RequestContext } from './context.ts'
-import type { ToldCaller } from './told-caller.ts'
+import type { ToldCaller } from './forwarded-principal.ts'
 
 /** Kafka's principal of a client that did not authenticate. */
 export const ANONYMOUS = 'User:ANONYMOUS'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { emptyImage, MetadataImage } from '../../metadata/image/metadata-image.ts'
-import { callerIn, tellCaller } from './told-caller.ts'
+import { callerIn, tellCaller } from './forwarded-principal.ts'
 
 function imageWith(incarnation: string): Pick<MetadataImage, 'brokers'> {
   return { brokers: new Map([[1, { incarnation }]]) as unknown as (typeof emptyImage)['brokers'] }

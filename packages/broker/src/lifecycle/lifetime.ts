@@ -4,7 +4,7 @@
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { TaskHealth } from './health/task-health.ts'
+import type { TaskHealth } from '../health/task-health.ts'
 
 export class BrokerLife {
   /**

@@ -2,15 +2,16 @@
  * The order of a broker's start (ARCHITECTURE.md, "Start and stop"). Each part is disposed in the reverse order, also if a later
  * step fails.
  */
-import { type Assembly, assemble } from './broker-assembly.ts'
-import type { BrokerLife } from './broker-life.ts'
-import { beginGeneration, openLogs, register } from './broker-membership.ts'
-import { openStorage } from './broker-storage.ts'
-import type { LoadedConfig } from './config.ts'
-import { isMemoryShort, memoryShares } from './memory-shares.ts'
-import type { ScramUser } from './metadata/image/metadata-image.ts'
-import { addFirstUsers } from './metadata/membership/first-users.ts'
-import type { BrokerPorts, StartOptions } from './start-options.ts'
+
+import type { LoadedConfig } from '../config.ts'
+import type { ScramUser } from '../metadata/image/metadata-image.ts'
+import { addFirstUsers } from '../metadata/membership/first-users.ts'
+import type { BrokerPorts, StartOptions } from '../start-options.ts'
+import { type Assembly, assemble } from './assembly.ts'
+import { beginGeneration, openLogs, register } from './join-cluster.ts'
+import type { BrokerLife } from './lifetime.ts'
+import { isMemoryShort, memoryShares } from './memory-pools.ts'
+import { openStorage } from './open-storage.ts'
 
 /** How long a broker that stops waits until other brokers lead its partitions. */
 const LEAVE_TIMEOUT_MS = 30_000
@@ -54,7 +55,7 @@ export async function startServing(
 
 async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPorts): Promise<ScramUser[]> {
   if (addScram.length === 0) return []
-  const { addedUser } = await import('./security/sasl/added-users.ts')
+  const { addedUser } = await import('../security/sasl/added-users.ts')
   return addScram.map((text) => addedUser(text, random))
 }
 
@@ -82,7 +83,7 @@ async function listen(parts: Assembly, { browsers }: StartOptions): Promise<void
 /** Returns the port. */
 async function serveHttp(http: NonNullable<StartOptions['http']>, parts: Assembly): Promise<number> {
   // Loaded only here: most embedded brokers have no such endpoint.
-  const { AdminServer } = await import('./admin/server.ts')
+  const { AdminServer } = await import('../admin/server.ts')
   const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console } = http
   const server = await AdminServer.open({

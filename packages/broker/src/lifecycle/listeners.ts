@@ -6,19 +6,19 @@ import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { Connection } from '@ottla/base/network/network.ts'
 import type { ClientTls, ServerTls } from '@ottla/base/network/tls/tls-settings.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
-import { type BrokerConfig, brokerLogin, type Listener, misleadingAddresses } from './config.ts'
-import type { RequestDispatcher } from './handlers/dispatch/dispatcher.ts'
-import { IDLE_MS } from './log/idle-log-unloader.ts'
-import type { MetadataImage } from './metadata/image/metadata-image.ts'
-import type { ConnectionLimits } from './network/connection-limits.ts'
-import { FramePool } from './network/frame-pool.ts'
-import { BrokerListener, type ListenerOptions } from './network/listener.ts'
-import { type ListenerSecurity, listenerSecurity } from './network/listener-security.ts'
-import type { ListenerTls } from './network/listener-tls.ts'
-import { RequestMemory } from './network/request-memory.ts'
-import { TurnBudget } from './network/turn-budget.ts'
-import type { Authorizer } from './security/authorizer.ts'
-import type { BrokerPorts, StartOptions } from './start-options.ts'
+import { type BrokerConfig, brokerLogin, type Listener, misleadingAddresses } from '../config.ts'
+import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import { IDLE_MS } from '../log/idle-log-unloader.ts'
+import type { MetadataImage } from '../metadata/image/metadata-image.ts'
+import type { ConnectionLimits } from '../network/connection-limits.ts'
+import { FramePool } from '../network/frame-pool.ts'
+import { BrokerListener, type ListenerOptions } from '../network/listener.ts'
+import { type ListenerSecurity, listenerSecurity } from '../network/listener-security.ts'
+import type { ListenerTls } from '../network/listener-tls.ts'
+import { RequestMemory } from '../network/request-memory.ts'
+import { TurnBudget } from '../network/turn-budget.ts'
+import type { Authorizer } from '../security/authorizer.ts'
+import type { BrokerPorts, StartOptions } from '../start-options.ts'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
 const HTTP = 'HTTP'
@@ -133,7 +133,7 @@ export class BrokerListeners implements AsyncDisposable {
   async httpCertificates(): Promise<() => ServerTls> {
     const { ports, config } = this.#options
     const { certificateFiles: files, clock, timers, logger } = ports
-    const { ListenerTls } = await import('./network/listener-tls.ts')
+    const { ListenerTls } = await import('../network/listener-tls.ts')
     // Browsers log in with a password: a certificate is wanted only if the own setting of this name says so.
     const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
     const certificates = this.#stack.use(new ListenerTls({ ...kind, config, files, clock, timers, logger }))

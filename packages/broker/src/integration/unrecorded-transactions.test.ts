@@ -18,16 +18,16 @@ import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import type { MemoryContent } from './metadata/store/memory-store.ts'
-import type { RawClient } from './testing/raw-client.ts'
-import { batchOf, fetchOne, produceRequest, StillWorld } from './testing/still-world.ts'
+import type { MemoryContent } from '../metadata/store/memory-store.ts'
+import type { RawClient } from '../testing/raw-client.ts'
+import { batchOf, fetchOne, produceRequest, StillWorld } from '../testing/still-world.ts'
 
 const BANK = { transactionalId: 'bank', producerId: 1_700_000_000_022, producerEpoch: 1 }
 const IDLE = { transactionalId: 'idle', producerId: 1_700_000_000_023, producerEpoch: 1 }
 const OVERDUE = { transactionalId: 'overdue', producerId: 1_700_000_000_020, producerEpoch: 1 }
 
 async function upgraded(shutdown: 'killed' | 'stopped'): Promise<StillWorld> {
-  const fixture = readFileSync(new URL('./testing/unrecorded-transactions.json.gz', import.meta.url))
+  const fixture = readFileSync(new URL('../testing/unrecorded-transactions.json.gz', import.meta.url))
   const { wallMs, files, entries, revision, leaseEpoch } = JSON.parse(String(gunzipSync(fixture)))[shutdown]
   const time = new FakeTime({ wallMs })
   const disk = new MemoryDisk({ clock: time })

@@ -1,8 +1,8 @@
 /** Loads the links to other clusters with the first one: most clusters have none. */
 import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { Verification, VerifyRequest } from './link/comparison.ts'
-import type { DescribedMirror, Links, LinksOptions } from './link/links.ts'
-import { configuredNames, type MetadataImage } from './metadata/image/metadata-image.ts'
+import type { Verification, VerifyRequest } from '../link/comparison.ts'
+import type { DescribedMirror, Links, LinksOptions } from '../link/links.ts'
+import { configuredNames, type MetadataImage } from '../metadata/image/metadata-image.ts'
 
 export class BrokerLinks implements AsyncDisposable {
   readonly #options: LinksOptions
@@ -42,7 +42,7 @@ export class BrokerLinks implements AsyncDisposable {
   }
 
   async #load(): Promise<void> {
-    const { Links: Loaded } = await import('./link/links.ts')
+    const { Links: Loaded } = await import('../link/links.ts')
     if (!this.#isOver) this.#links = new Loaded(this.#options, this.#image!)
   }
 }

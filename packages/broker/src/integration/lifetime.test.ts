@@ -13,10 +13,10 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { Broker } from './broker.ts'
-import { CONTROLLER_KEY } from './metadata/image/documents.ts'
-import { MemoryStore, memoryContent } from './metadata/store/memory-store.ts'
-import { RawClient } from './testing/raw-client.ts'
+import { Broker } from '../broker.ts'
+import { CONTROLLER_KEY } from '../metadata/image/documents.ts'
+import { MemoryStore, memoryContent } from '../metadata/store/memory-store.ts'
+import { RawClient } from '../testing/raw-client.ts'
 import {
   batchOf,
   fetchOne,
@@ -25,7 +25,7 @@ import {
   produceOne,
   produceRequest,
   type Settings,
-} from './testing/still-world.ts'
+} from '../testing/still-world.ts'
 
 const MARKER = '/data/.kafka_cleanshutdown'
 const TWO_LISTENERS: Settings = {

@@ -15,8 +15,8 @@ import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import type { RawClient } from './testing/raw-client.ts'
-import { StillWorld } from './testing/still-world.ts'
+import type { RawClient } from '../testing/raw-client.ts'
+import { StillWorld } from '../testing/still-world.ts'
 
 const SEEDS = 6
 const STEPS = 25

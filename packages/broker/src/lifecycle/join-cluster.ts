@@ -3,18 +3,18 @@
  * generation of their data. Each step needs the one before it.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
-import type { Assembly } from './broker-assembly.ts'
-import { endUse } from './broker-storage.ts'
-import type { RegisterBroker } from './metadata/commands/controller-client.ts'
-import { missingDirectories, outdatedDirectories } from './metadata/controller/broker-plans.ts'
-import { knowsJournals } from './metadata/image/features.ts'
-import { newUuid } from './metadata/image/new-uuid.ts'
-import { DataGenerations } from './metadata/membership/data-generations.ts'
-import { Registration } from './metadata/membership/registration.ts'
-import { logReturnedData } from './metadata/membership/returned-data-log.ts'
-import { type LogDirectory, stoppedEpochOf } from './partition/storage/log-directories.ts'
-import { directoryName } from './partition/storage/partition-directories.ts'
-import { protectionOf } from './security/protection.ts'
+import type { RegisterBroker } from '../metadata/commands/controller-client.ts'
+import { missingDirectories, outdatedDirectories } from '../metadata/controller/broker-plans.ts'
+import { knowsJournals } from '../metadata/image/features.ts'
+import { newUuid } from '../metadata/image/new-uuid.ts'
+import { DataGenerations } from '../metadata/membership/data-generations.ts'
+import { Registration } from '../metadata/membership/registration.ts'
+import { logReturnedData } from '../metadata/membership/returned-data-log.ts'
+import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
+import { directoryName } from '../partition/storage/partition-directories.ts'
+import { protectionOf } from '../security/protection.ts'
+import type { Assembly } from './assembly.ts'
+import { endUse } from './open-storage.ts'
 
 /** The session begins with `Registration.serve`. Until then the broker is registered and fenced. */
 export async function register(parts: Assembly): Promise<Registration> {

@@ -5,9 +5,9 @@ import { ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { seededRandom } from '@ottla/base/random.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import { type BucketAccess, listClusters, listTopics, readPartition, type StoredTopic } from './bucket/bucket.ts'
-import { batchOf, produceOne, StillWorld } from './testing/still-world.ts'
-import { alterBrokers, alterTopic, openTieredBroker, TIERED_BROKER } from './testing/tiered-broker.ts'
+import { type BucketAccess, listClusters, listTopics, readPartition, type StoredTopic } from '../bucket/bucket.ts'
+import { batchOf, produceOne, StillWorld } from '../testing/still-world.ts'
+import { alterBrokers, alterTopic, openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 const TIERED = { 'remote.storage.enable': 'true' }
 const MINUTE_MS = 60_000

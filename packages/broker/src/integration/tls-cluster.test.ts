@@ -6,11 +6,11 @@ import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { Broker } from './broker.ts'
-import { MemoryStore } from './metadata/store/memory-store.ts'
-import { StoreView } from './metadata/store/store-view.ts'
-import { RawClient } from './testing/raw-client.ts'
-import { batchOf } from './testing/still-world.ts'
+import { Broker } from '../broker.ts'
+import { MemoryStore } from '../metadata/store/memory-store.ts'
+import { StoreView } from '../metadata/store/store-view.ts'
+import { RawClient } from '../testing/raw-client.ts'
+import { batchOf } from '../testing/still-world.ts'
 
 const own = selfSigned('broker')
 

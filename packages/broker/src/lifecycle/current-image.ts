@@ -4,11 +4,11 @@
  */
 import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
-import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from './config.ts'
-import { checkFinalized, type SupportedFeature } from './metadata/image/features.ts'
-import { emptyImage, type MetadataImage } from './metadata/image/metadata-image.ts'
-import { logBrokerChanges } from './metadata/membership/broker-changes-log.ts'
-import { UnequalProtection } from './metadata/membership/unequal-protection.ts'
+import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '../config.ts'
+import { checkFinalized, type SupportedFeature } from '../metadata/image/features.ts'
+import { emptyImage, type MetadataImage } from '../metadata/image/metadata-image.ts'
+import { logBrokerChanges } from '../metadata/membership/broker-changes-log.ts'
+import { UnequalProtection } from '../metadata/membership/unequal-protection.ts'
 
 /** A part that takes over each new image, synchronously. */
 export interface ImageReceiver {

@@ -12,16 +12,16 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { errorName } from '@ottla/protocol/errors.ts'
 import { batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records/batch.ts'
 import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import { remoteMetrics } from './admin/remote-metrics.ts'
-import type { RawClient } from './testing/raw-client.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from './testing/still-world.ts'
+import { remoteMetrics } from '../admin/remote-metrics.ts'
+import type { RawClient } from '../testing/raw-client.ts'
+import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 import {
   alterBrokers,
   alterTopic,
   openTieredBroker,
   TIERED_BROKER,
   type TieredBroker,
-} from './testing/tiered-broker.ts'
+} from '../testing/tiered-broker.ts'
 
 const TIERED: Settings = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { memoryShares } from './memory-shares.ts'
-import { brokerConfig } from './testing/memory-broker.ts'
+import { brokerConfig } from '../testing/memory-broker.ts'
+import { memoryShares } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 

@@ -5,12 +5,12 @@
 import { DiskError } from '@ottla/base/disk/disk.ts'
 import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { BrokerLife } from './broker-life.ts'
-import type { BrokerConfig, LoadedConfig } from './config.ts'
-import { claimNodeId } from './metadata/membership/node-ids.ts'
-import type { MetadataStore } from './metadata/store/metadata-store.ts'
-import { LogDirectory } from './partition/storage/log-directories.ts'
-import type { BrokerPorts } from './start-options.ts'
+import type { BrokerConfig, LoadedConfig } from '../config.ts'
+import { claimNodeId } from '../metadata/membership/node-ids.ts'
+import type { MetadataStore } from '../metadata/store/metadata-store.ts'
+import { LogDirectory } from '../partition/storage/log-directories.ts'
+import type { BrokerPorts } from '../start-options.ts'
+import type { BrokerLife } from './lifetime.ts'
 
 export interface BrokerStorage {
   readonly directories: readonly LogDirectory[]

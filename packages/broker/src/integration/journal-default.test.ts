@@ -5,10 +5,10 @@ import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { createTopics, describeConfigs, updateFeatures } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import { Broker } from './broker.ts'
-import { METADATA_FEATURE, SUPPORTED_FEATURES } from './metadata/image/features.ts'
-import { MemoryStore, memoryContent } from './metadata/store/memory-store.ts'
-import type { Settings } from './testing/still-world.ts'
+import { Broker } from '../broker.ts'
+import { METADATA_FEATURE, SUPPORTED_FEATURES } from '../metadata/image/features.ts'
+import { MemoryStore, memoryContent } from '../metadata/store/memory-store.ts'
+import type { Settings } from '../testing/still-world.ts'
 
 /** The features of a cluster that an earlier version has begun. */
 const EARLIER = SUPPORTED_FEATURES.map((one) => (one.name === METADATA_FEATURE ? { ...one, initialLevel: 3 } : one))

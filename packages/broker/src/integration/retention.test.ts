@@ -9,7 +9,7 @@ import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import type { RawClient } from './testing/raw-client.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 import {
   batchOf,
   fetchOne,
@@ -19,7 +19,7 @@ import {
   type Settings,
   StillWorld,
   type TestBatch,
-} from './testing/still-world.ts'
+} from '../testing/still-world.ts'
 
 const HOUR_MS = 3_600_000
 const FIRST_CHECK_MS = 30_000

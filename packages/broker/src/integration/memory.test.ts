@@ -12,10 +12,10 @@ import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { batchCrc, batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
 import type { Codec } from '@ottla/protocol/records/compression.ts'
-import { Broker } from './broker.ts'
-import { TailBudget } from './log/tail/tail-budget.ts'
-import { RawClient, requestBytes } from './testing/raw-client.ts'
-import { batchOf, produceRequest } from './testing/still-world.ts'
+import { Broker } from '../broker.ts'
+import { TailBudget } from '../log/tail/tail-budget.ts'
+import { RawClient, requestBytes } from '../testing/raw-client.ts'
+import { batchOf, produceRequest } from '../testing/still-world.ts'
 
 const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const PARTITIONS = 12

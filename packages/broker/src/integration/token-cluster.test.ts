@@ -9,9 +9,9 @@ import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-t
 import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation-token.ts'
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { Broker } from './broker.ts'
-import { MemoryStore } from './metadata/store/memory-store.ts'
-import { StoreView } from './metadata/store/store-view.ts'
+import { Broker } from '../broker.ts'
+import { MemoryStore } from '../metadata/store/memory-store.ts'
+import { StoreView } from '../metadata/store/store-view.ts'
 
 const settings = {
   // Clients use the first listener, and brokers the other one.
