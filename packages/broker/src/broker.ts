@@ -5,9 +5,9 @@
 
 import type { IgnoredKey } from './config.ts'
 import { portsFor } from './default-ports.ts'
-import { type ToldCaller, tellCaller } from './handlers/request/forwarded-principal.ts'
+import { type ForwardedPrincipal, signPrincipal } from './handlers/request/forwarded-principal.ts'
 import { TaskHealth } from './health/task-health.ts'
-import { BrokerLife } from './lifecycle/lifetime.ts'
+import { BrokerLifetime } from './lifecycle/lifetime.ts'
 import { type Serving, startServing } from './lifecycle/startup.ts'
 import { verifyImage } from './metadata/image/verify-image.ts'
 import type { Partition } from './partition/partition.ts'
@@ -17,7 +17,7 @@ export type { BrokerPorts, StartOptions }
 
 /** A broker in this process. */
 export class Broker implements AsyncDisposable {
-  readonly #life: BrokerLife
+  readonly #life: BrokerLifetime
   readonly #serving: Serving
   /** Settings that have no effect here, each with its reason. */
   readonly ignoredSettings: readonly IgnoredKey[]
@@ -32,7 +32,7 @@ export class Broker implements AsyncDisposable {
     const given = portsFor(options)
     const health = new TaskHealth(given.clock)
     const ports = { ...given, logger: health.observing(given.logger) }
-    const life = new BrokerLife(ports.logger, health)
+    const life = new BrokerLifetime(ports.logger, health)
     try {
       return new Broker(life, await startServing(options, { loaded, ports, life }), loaded.ignored)
     } catch (error) {
@@ -41,7 +41,7 @@ export class Broker implements AsyncDisposable {
     }
   }
 
-  private constructor(life: BrokerLife, serving: Serving, ignoredSettings: readonly IgnoredKey[]) {
+  private constructor(life: BrokerLifetime, serving: Serving, ignoredSettings: readonly IgnoredKey[]) {
     this.#life = life
     this.#serving = serving
     this.ignoredSettings = ignoredSettings
@@ -79,10 +79,10 @@ export class Broker implements AsyncDisposable {
     shares.verify()
   }
 
-  /** What the console of this broker tells the brokers about the caller for whom it asks. @internal */
-  tellCaller(caller: ToldCaller): Buffer | null {
+  /** The proof with which a service in this process connects on behalf of a caller. Null before the registration. @internal */
+  signPrincipal(caller: ForwardedPrincipal): Buffer | null {
     const { current, brokerId } = this.#serving
-    return tellCaller(current.image, brokerId, caller)
+    return signPrincipal(current.image, brokerId, caller)
   }
 
   /** For `ottla/testing`, which has it encode the error responses that a test injects. @internal */

@@ -1,7 +1,7 @@
 /**
  * Several brokers in one process with one metadata store, for tests and for programs that embed them. Each broker is
  * complete, with its own id, data directory and port. They replicate over the network, as brokers on several machines do. If
- * the process ends, all of them end. process-cluster.ts gives each broker a process of its own.
+ * the process ends, all of them end. `ottla start --brokers N` gives each broker a process of its own.
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { Broker } from './broker.ts'

@@ -27,7 +27,7 @@ import {
   withNamedValues,
 } from './start-arguments.ts'
 import { explained } from './start-errors.ts'
-import type { ProcessCluster } from './supervisor/supervisor.ts'
+import type { Supervisor } from './supervisor/supervisor.ts'
 
 /** Fills Node's compile cache with everything that a start loads. The installation calls it. */
 async function warm(): Promise<void> {
@@ -47,7 +47,7 @@ interface RunOptions {
 }
 
 /** One broker or several. */
-type Started = Broker | LocalCluster | ProcessCluster
+type Started = Broker | LocalCluster | Supervisor
 
 async function run(given: StartOptions, { start, endsWithInput, announcement, hasConsole }: RunOptions): Promise<void> {
   await using webConsole = new ProcessConsole(given)
@@ -84,9 +84,9 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, ha
         ? started.traffic
         : async () => (await import('./supervisor/traffic-counts.ts')).trafficOf(own)
     const [first] = own
-    const tellCaller = first && ((caller: Parameters<Broker['tellCaller']>[0]) => first.tellCaller(caller))
+    const signPrincipal = first && ((caller: Parameters<Broker['signPrincipal']>[0]) => first.signPrincipal(caller))
     const port = 'port' in started ? started.port : null
-    webConsole.serve({ bootstrap: started.bootstrap, port, traffic, ...(tellCaller && { tellCaller }) })
+    webConsole.serve({ bootstrap: started.bootstrap, port, traffic, ...(signPrincipal && { signPrincipal }) })
     await webConsole.announce()
   }
   try {
@@ -127,7 +127,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }
-  const { ProcessCluster } = await import('./supervisor/supervisor.ts')
+  const { Supervisor } = await import('./supervisor/supervisor.ts')
   const { nodeChildProcesses } = await import('@ottla/base/process/node-child-processes.ts')
   const processes = {
     log: logSettings(values),
@@ -135,7 +135,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
     children: nodeChildProcesses,
     stopping,
   }
-  return await ProcessCluster.start({ ...options, brokers, ...processes })
+  return await Supervisor.start({ ...options, brokers, ...processes })
 }
 
 /** Ends the thread if the metadata store is etcd. */

@@ -9,7 +9,7 @@ import type { RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/c
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'
-import { callerIn } from './request/forwarded-principal.ts'
+import { verifyPrincipal } from './request/forwarded-principal.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ApiVersions>
@@ -48,7 +48,7 @@ export function apiVersions(
     const mistake = addressMistake(parts, request)
     if (mistake !== null) return { errorCode: errorCode(mistake), apiKeys: [] }
     const { toldCaller } = request
-    const caller = toldCaller.length === 0 ? null : callerIn(parts.image(), toldCaller)
+    const caller = toldCaller.length === 0 ? null : verifyPrincipal(parts.image(), toldCaller)
     if (caller !== null) context.speakFor(caller)
     const { features } = parts.image()
     return {

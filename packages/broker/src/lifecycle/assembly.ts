@@ -51,9 +51,9 @@ import { type BrokerPorts, bracketed } from '../start-options.ts'
 import { CurrentImage, type ImageReceiver } from './current-image.ts'
 import { BrokerLinks } from './lazy-links.ts'
 import { loadRemoteStorage, type MakeRemoteStorage } from './lazy-remote-storage.ts'
-import type { BrokerLife } from './lifetime.ts'
+import type { BrokerLifetime } from './lifetime.ts'
 import { BrokerListeners } from './listeners.ts'
-import { memoryShares } from './memory-pools.ts'
+import { memoryPools } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
 /** The share of the process's open files that segments may take. The rest is for connections, the store and short reads. */
@@ -64,7 +64,7 @@ const OBJECTS_SHARE = 1 / 3
 /** What every part may need. */
 interface Basis {
   readonly ports: BrokerPorts
-  readonly life: BrokerLife
+  readonly life: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
   readonly brokerId: number
@@ -123,7 +123,7 @@ export interface Assembly extends Basis, Handling, Logs {
 /** Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLife },
+  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLifetime },
 ): Promise<Assembly> {
   const { store } = storage
   const { clock, timers, logger } = ports
@@ -244,7 +244,7 @@ function makeLogs(
 ): Logs {
   const { disk, clock, timers, random, logger, probes } = ports
   const { directories, syncs, isAlone } = storage
-  const shares = memoryShares(config(), ports.memoryBytesMax())
+  const shares = memoryPools(config(), ports.memoryBytesMax())
   const tail = ports.openTail(shares.newestRecordBytes)
   const filesMax = Math.min(OPEN_SEGMENTS_MAX, Math.ceil(ports.openFilesMax() * OPEN_FILES_SHARE))
   // What was read from an object store is kept in a part of the memory for replies.
@@ -295,7 +295,7 @@ function makeLogs(
   if (remoteStorage !== null) life.parts.use(remoteStorage)
   life.parts.use(new IdleLogUnloader({ timers, openSegments, tail }))
   const threads = life.parts.use(ports.openThreads(ports))
-  const mapBytesMax = (): number => memoryShares(config(), ports.memoryBytesMax()).compactionBytes
+  const mapBytesMax = (): number => memoryPools(config(), ports.memoryBytesMax()).compactionBytes
   const cleaner: LogCleaner = life.parts.use(
     new LogCleaner({ partitions, threads, clock, timers, logger, probes, config, mapBytesMax }),
   )
@@ -368,7 +368,7 @@ function makeHandling(
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
 ): Handling {
   const { partitions, replyBytes, controller: localController, forwarding, network, quotas, authorizer } = parts
-  const frames = new ByteBudget('request frames', memoryShares(config(), ports.memoryBytesMax()).requestBytes)
+  const frames = new ByteBudget('request frames', memoryPools(config(), ports.memoryBytesMax()).requestBytes)
   const clusterPartitions = partitionCounter(image)
   const fetchSessions = new FetchSessions({ ...ports, slotsMax: config().fetchSessionsMax, clusterPartitions })
   const deletedTopics = new DeletedTopics()

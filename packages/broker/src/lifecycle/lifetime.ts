@@ -6,7 +6,7 @@ import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { TaskHealth } from '../health/task-health.ts'
 
-export class BrokerLife {
+export class BrokerLifetime {
   /**
    * The parts, in the order in which they were made. They are disposed in reverse. A part that is made later than its place in
    * this order gets a stack of its own there.

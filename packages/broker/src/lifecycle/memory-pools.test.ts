@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerConfig } from '../testing/memory-broker.ts'
-import { memoryShares } from './memory-pools.ts'
+import { memoryPools } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
 /** Requests, replies, newest records and compaction, in MiB. */
 function sharesOf(processMebibytes: number, settings: { readonly [name: string]: string } = {}): number[] {
-  const shares = memoryShares(brokerConfig(settings), processMebibytes * MEBIBYTE)
+  const shares = memoryPools(brokerConfig(settings), processMebibytes * MEBIBYTE)
   return [shares.requestBytes, shares.replyBytes, shares.newestRecordBytes, shares.compactionBytes].map(
     (bytes) => bytes / MEBIBYTE,
   )

@@ -14,7 +14,7 @@ const SHARE_DIVISOR = 8
 const SHARE_BYTES_MIN = 4 * MEBIBYTE
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
-export interface MemoryShares {
+export interface MemoryPools {
   readonly requestBytes: number
   readonly replyBytes: number
   readonly newestRecordBytes: number
@@ -27,7 +27,7 @@ export function isMemoryShort(processBytesMax: number): boolean {
   return processBytesMax / SHARE_DIVISOR < Math.max(NEWEST_RECORD_BYTES_DEFAULT, REQUEST_BYTES_DEFAULT)
 }
 
-export function memoryShares(config: BrokerConfig, processBytesMax: number): MemoryShares {
+export function memoryPools(config: BrokerConfig, processBytesMax: number): MemoryPools {
   const { queuedRequestBytesMax, requestBytesMax } = config
   const shareBytes = Math.max(SHARE_BYTES_MIN, Math.floor(processBytesMax / SHARE_DIVISOR))
   return {

@@ -10,7 +10,7 @@ import { claimNodeId } from '../metadata/membership/node-ids.ts'
 import type { MetadataStore } from '../metadata/store/metadata-store.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
-import type { BrokerLife } from './lifetime.ts'
+import type { BrokerLifetime } from './lifetime.ts'
 
 export interface BrokerStorage {
   readonly directories: readonly LogDirectory[]
@@ -26,7 +26,7 @@ export interface BrokerStorage {
 
 export async function openStorage(
   { config }: LoadedConfig,
-  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLife },
+  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLifetime },
 ): Promise<BrokerStorage> {
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })

@@ -9,8 +9,8 @@ import { addFirstUsers } from '../metadata/membership/first-users.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { beginGeneration, openLogs, register } from './join-cluster.ts'
-import type { BrokerLife } from './lifetime.ts'
-import { isMemoryShort, memoryShares } from './memory-pools.ts'
+import type { BrokerLifetime } from './lifetime.ts'
+import { isMemoryShort, memoryPools } from './memory-pools.ts'
 import { openStorage } from './open-storage.ts'
 
 /** How long a broker that stops waits until other brokers lead its partitions. */
@@ -28,7 +28,11 @@ export interface Serving
 
 export async function startServing(
   options: StartOptions,
-  { loaded, ports, life }: { readonly loaded: LoadedConfig; readonly ports: BrokerPorts; readonly life: BrokerLife },
+  {
+    loaded,
+    ports,
+    life,
+  }: { readonly loaded: LoadedConfig; readonly ports: BrokerPorts; readonly life: BrokerLifetime },
 ): Promise<Serving> {
   const users = await usersToAdd(options, ports)
   const storage = await openStorage(loaded, { ports, life })
@@ -68,7 +72,7 @@ async function listen(parts: Assembly, { browsers }: StartOptions): Promise<void
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
     ports.logger.info('This process has little memory, so clients can use less than usual, in bytes', {
-      ...memoryShares(current.config, bytesMax),
+      ...memoryPools(current.config, bytesMax),
     })
   }
   // Disposed before the listeners: a listener waits for its replies, and the groups end the joins that still wait.

@@ -27,7 +27,7 @@ async function withConsole(settings: Record<string, string>, options: { port?: n
       bootstrap: broker.bootstrap,
       port: broker.port,
       traffic: async () => trafficOf([broker]),
-      tellCaller: (caller) => broker.tellCaller(caller),
+      signPrincipal: (caller) => broker.signPrincipal(caller),
     })
   const opened = stack.move()
   return { broker, console, logger, log, serve, [Symbol.asyncDispose]: async () => await opened.disposeAsync() }

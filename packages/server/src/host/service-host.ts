@@ -25,7 +25,7 @@ const LOWEST_PORT = 1_024
 interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<BrokerTraffic>
   /** Of a broker of this process. Missing if it has none: then the console has callers on this machine only. */
-  readonly tellCaller?: Broker['tellCaller']
+  readonly signPrincipal?: Broker['signPrincipal']
 }
 
 interface Opened {
@@ -150,11 +150,11 @@ export class ProcessConsole implements AsyncDisposable {
         import('@ottla/base/time/node-timers.ts'),
       ])
     const sources = this.#stack.use(await ConsoleSources.open(this.#options, brokers))
-    const { traffic, tellCaller = () => null } = brokers
+    const { traffic, signPrincipal = () => null } = brokers
     const callerOf = ({ remoteAddress: address, principal }: HttpRequest): Caller | null => {
       // Another client on this machine has the same address as the console.
       if (principal === null && THIS_MACHINE.includes(address)) return null
-      const told = tellCaller({ address, principal })
+      const told = signPrincipal({ address, principal })
       return told && { address, principal, told }
     }
     const logger = { warn: (message: string) => this.#options.ports?.logger?.warn(message) }

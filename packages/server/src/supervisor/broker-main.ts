@@ -1,6 +1,6 @@
 /**
  * The process of one of several brokers that `ottla start --brokers 3` has started. It reaches the metadata store through the
- * process that started it (process-cluster.ts), and never outlives that one. On SIGTERM it stops in order, and is then started
+ * process that started it (supervisor.ts), and never outlives that one. On SIGTERM it stops in order, and is then started
  * again if the others go on.
  */
 import { deferred } from '@ottla/base/deferred.ts'
@@ -44,8 +44,8 @@ async function run({ name, options: given, log, hasConsole, sharesStore, brokers
   traffic.count(broker)
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   tell({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
-  const tellCaller: Broker['tellCaller'] = (caller) => broker.tellCaller(caller)
-  if (hasConsole) webConsole.serve({ bootstrap, port, traffic: traffic.all, tellCaller })
+  const signPrincipal: Broker['signPrincipal'] = (caller) => broker.signPrincipal(caller)
+  if (hasConsole) webConsole.serve({ bootstrap, port, traffic: traffic.all, signPrincipal })
   try {
     logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`)
   } finally {
@@ -70,7 +70,7 @@ onTerminationSignal(stopped.resolve, { process, timers: systemTimers })
 channel.listen((received) => {
   const message = received as ToBroker
   if (message.type === 'store') return store.handle(message.reply)
-  if (message.type === 'ask-life') return void isDebugged().then((is) => tell({ type: 'alive', isDebugged: is }))
+  if (message.type === 'ping') return void isDebugged().then((is) => tell({ type: 'alive', isDebugged: is }))
   if (message.type === 'count') return traffic.tellOwn()
   if (message.type === 'all-traffic') return traffic.learnAll(message.traffic)
   if (message.type === 'start') return started.resolve(message)

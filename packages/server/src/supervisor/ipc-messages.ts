@@ -1,5 +1,5 @@
 /**
- * What a broker in a process of its own (broker-process.ts) and the process that started it (process-cluster.ts) say to each
+ * What a broker in a process of its own (broker-main.ts) and the process that started it (supervisor.ts) say to each
  * other. All of it is plain data, as JSON.
  */
 import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
@@ -49,7 +49,7 @@ export type ToBroker =
   | { readonly type: 'stop' }
   | { readonly type: 'store'; readonly reply: StoreReply }
   /** Answer with `alive`. */
-  | { readonly type: 'ask-life' }
+  | { readonly type: 'ping' }
   /** Answer with `traffic`. */
   | { readonly type: 'count' }
   /** That of all brokers, after `count-all`. */

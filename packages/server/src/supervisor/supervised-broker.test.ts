@@ -4,11 +4,11 @@ import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
 import { FakeChildren, READY } from '../testing/fake-children.ts'
-import { KeptBroker } from './supervised-broker.ts'
+import { SupervisedBroker } from './supervised-broker.ts'
 
 function keep() {
   const [time, children, logger] = [new FakeTime(), new FakeChildren(), new MemoryLogger()]
-  const broker = new KeptBroker({
+  const broker = new SupervisedBroker({
     name: 'broker-1',
     options: { port: 0 },
     log: { level: 'info', format: 'json' },

@@ -1,6 +1,6 @@
 /**
- * A broker in a process of its own (broker-process.ts), for as long as it is wanted: when its process ends, another one is started
- * on the same ports. A process that hangs is killed (signs-of-life.ts). Also answers what the broker asks of the metadata store.
+ * A broker in a process of its own (broker-main.ts), for as long as it is wanted: when its process ends, another one is started
+ * on the same ports. A process that hangs is killed (watchdog.ts). Also answers what the broker asks of the metadata store.
  */
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -14,9 +14,9 @@ import { StoreServer } from '@ottla/broker/metadata/store/shared/store-server.ts
 import type { StartOptions } from '@ottla/broker/start-options.ts'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
 import type { BrokerReady, BrokerTraffic, FromBroker, LogSettings, ToBroker } from './ipc-messages.ts'
-import { SignsOfLife } from './watchdog.ts'
+import { Watchdog } from './watchdog.ts'
 
-export interface KeptBrokerOptions {
+export interface SupervisedBrokerOptions {
   /** For logs, `ps` and `top`: the name of its directory. */
   readonly name: string
   /** Plain data, without `ports`. */
@@ -49,8 +49,8 @@ const PAUSE_MS_MAX = 10_000
 /** A broker that has not told its traffic by then is not counted. */
 const COUNT_MS_MAX = 1_000
 
-export class KeptBroker implements AsyncDisposable {
-  readonly #options: KeptBrokerOptions
+export class SupervisedBroker implements AsyncDisposable {
+  readonly #options: SupervisedBrokerOptions
   readonly #ready: Deferred<BrokerReady> = deferred()
   readonly #stopping = new AbortController()
   readonly #ended: Promise<void>
@@ -62,10 +62,10 @@ export class KeptBroker implements AsyncDisposable {
   #failedStarts = 0
   #counting: Deferred<BrokerTraffic | null> | null = null
 
-  constructor(options: KeptBrokerOptions) {
+  constructor(options: SupervisedBrokerOptions) {
     this.#options = options
     this.#ready.promise.catch(() => {})
-    this.#ended = this.#keep()
+    this.#ended = this.#supervise()
   }
 
   /** Resolves when the broker serves. Rejects with BrokerProcessError if its first process ends before that. */
@@ -108,7 +108,7 @@ export class KeptBroker implements AsyncDisposable {
     await this.#ended
   }
 
-  async #keep(): Promise<void> {
+  async #supervise(): Promise<void> {
     const { name, clock, timers, logger, onFailedStart } = this.#options
     const { signal } = this.#stopping
     for (let pauseMs = 0; ; ) {
@@ -140,13 +140,13 @@ export class KeptBroker implements AsyncDisposable {
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
     // Disposed when the process has ended: the broker's session in the store ends then, and the next process can have one.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
-    const ask = (): void => child.channel.post({ type: 'ask-life' } satisfies ToBroker)
-    using life = new SignsOfLife({ name, child, ask, timers, logger })
+    const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
+    using watchdog = new Watchdog({ name, child, ping, timers, logger })
     let why: Explanation | null = null
     child.channel.listen((received) => {
       const message = received as FromBroker
-      life.heard()
-      if (message.type === 'alive') life.answered(message)
+      watchdog.received()
+      if (message.type === 'alive') watchdog.answered(message)
       else if (message.type === 'store') server?.handle(message.question)
       else if (message.type === 'ready') this.#serves(message.ready)
       else if (message.type === 'traffic') this.#counting?.resolve(message.traffic)

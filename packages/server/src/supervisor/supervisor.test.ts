@@ -5,11 +5,11 @@ import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
 import { FakeChildren, READY } from '../testing/fake-children.ts'
-import { ProcessCluster } from './supervisor.ts'
+import { Supervisor } from './supervisor.ts'
 
 async function startTwo(disk = new MemoryDisk()) {
   const [time, children, stopping] = [new FakeTime(), new FakeChildren(), new AbortController()]
-  const starting = ProcessCluster.start({
+  const starting = Supervisor.start({
     brokers: 2,
     dataDirectory: '/data',
     log: { level: 'info', format: 'json' },

@@ -21,9 +21,9 @@ import {
 import { portsFor } from '@ottla/broker/default-ports.ts'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
 import type { BrokerReady, BrokerTraffic, LogSettings } from './ipc-messages.ts'
-import { KeptBroker } from './supervised-broker.ts'
+import { SupervisedBroker } from './supervised-broker.ts'
 
-export interface ProcessClusterOptions extends LocalClusterOptions {
+export interface SupervisorOptions extends LocalClusterOptions {
   /** For the processes of the brokers. This process uses `ports.logger`. */
   readonly log: LogSettings
   readonly hasConsole: boolean
@@ -38,7 +38,7 @@ export interface ProcessClusterOptions extends LocalClusterOptions {
 /** If no broker serves, and each has failed to start so often, this process ends, so that whatever started it can help. */
 const FAILED_STARTS_MAX = 3
 
-export class ProcessCluster implements AsyncDisposable {
+export class Supervisor implements AsyncDisposable {
   /** What each broker told when it served first. */
   readonly brokers: readonly BrokerReady[]
   /** Rejects with BrokerProcessError when no broker can start any more. Never resolves. */
@@ -51,13 +51,7 @@ export class ProcessCluster implements AsyncDisposable {
    * Resolves when all brokers serve. Rejects with BrokerProcessError, with the reason of `stopping`, or as LocalCluster does. Nothing
    * is left running then.
    */
-  static async start({
-    log,
-    hasConsole,
-    children,
-    stopping,
-    ...given
-  }: ProcessClusterOptions): Promise<ProcessCluster> {
+  static async start({ log, hasConsole, children, stopping, ...given }: SupervisorOptions): Promise<Supervisor> {
     const options = withListenersOfFiles(given)
     checkClusterOptions(options)
     const { clock, timers, logger } = portsFor(options)
@@ -70,11 +64,11 @@ export class ProcessCluster implements AsyncDisposable {
       const failed = deferred<never>()
       failed.promise.catch(() => {})
       const onFailedStart = (why: Explanation): void => {
-        if (kept.every(({ failedStarts }) => failedStarts >= FAILED_STARTS_MAX))
+        if (supervised.every(({ failedStarts }) => failedStarts >= FAILED_STARTS_MAX))
           failed.reject(new BrokerProcessError(why))
       }
       const countAll = async (): Promise<BrokerTraffic> =>
-        sumOf(await Promise.all(kept.map((broker) => broker.traffic())))
+        sumOf(await Promise.all(supervised.map((broker) => broker.traffic())))
       const common = {
         log,
         hasConsole,
@@ -91,21 +85,21 @@ export class ProcessCluster implements AsyncDisposable {
       // once: each may have much to recover, and a partition whose leader comes late gets another one.
       const formatted = deferred<void>()
       if (isFormatted(options)) formatted.resolve()
-      const kept: readonly KeptBroker[] = Array.from({ length: count }, (_, index) => {
+      const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {
         const id = index + 1
         const mayStart = index === 0 ? Promise.resolve() : formatted.promise
         const own = onEtcd ? optionsOnEtcd(plain, id) : optionsOfBroker(withEvenLeaders(plain), id)
-        return new KeptBroker({ ...common, name: `broker-${id}`, options: own, mayStart })
+        return new SupervisedBroker({ ...common, name: `broker-${id}`, options: own, mayStart })
       })
-      stack.defer(async () => void (await Promise.all(kept.map((broker) => broker[Symbol.asyncDispose]()))))
+      stack.defer(async () => void (await Promise.all(supervised.map((broker) => broker[Symbol.asyncDispose]()))))
       void aborted(stopping).then(() => {
-        for (const broker of kept) broker.stop()
+        for (const broker of supervised) broker.stop()
       })
-      await kept[0]!.ready
+      await supervised[0]!.ready
       formatted.resolve()
-      const ready = await Promise.all(kept.map((broker) => broker.ready))
+      const ready = await Promise.all(supervised.map((broker) => broker.ready))
       stopping.throwIfAborted()
-      return new ProcessCluster(ready, { stack, failed: failed.promise, traffic: countAll })
+      return new Supervisor(ready, { stack, failed: failed.promise, traffic: countAll })
     } catch (error) {
       await stack.disposeAsync()
       stopping.throwIfAborted()
@@ -115,7 +109,7 @@ export class ProcessCluster implements AsyncDisposable {
 
   private constructor(
     brokers: readonly BrokerReady[],
-    { stack, failed, traffic }: Pick<ProcessCluster, 'failed' | 'traffic'> & { readonly stack: AsyncDisposableStack },
+    { stack, failed, traffic }: Pick<Supervisor, 'failed' | 'traffic'> & { readonly stack: AsyncDisposableStack },
   ) {
     this.brokers = brokers
     this.failed = failed

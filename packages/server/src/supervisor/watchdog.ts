@@ -1,8 +1,8 @@
 /**
  * Kills the process of a broker that hangs, in an endless loop for example, so that another one takes its place. Without that its
- * partitions with one replica would have no leader for good.
+ * partitions with one replica would have no leader permanently.
  *
- * The process is asked for a sign of life every few seconds. Unanswered questions count, not the time: so no process is killed because
+ * The process is pinged every few seconds. Unanswered pings count, not the time: so no process is killed because
  * this one was busy, or because the whole machine was paused. A process that a debugger may hold is left alone.
  *
  * The kernel does not end a process that waits for a disk. Its directory is still in use then, so its place stays empty.
@@ -11,38 +11,38 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { ChildProcess } from '@ottla/base/process/child-processes.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 
-const ASK_EVERY_MS = 5_000
+const PING_INTERVAL_MS = 5_000
 /** A minute. The cluster has given the leaderships of the broker to others long before. */
 const UNANSWERED_MAX = 12
-/** A killed process that is still there after so many more questions waits for a disk. */
+/** A killed process that is still there after so many more pings waits for a disk. */
 const UNENDED_MAX = 2
 
-export interface SignsOfLifeOptions {
+export interface WatchdogOptions {
   /** The name of the broker, for the log. */
   readonly name: string
   readonly child: Pick<ChildProcess, 'pid' | 'kill'>
-  readonly ask: () => void
+  readonly ping: () => void
   readonly timers: Timers
   readonly logger: Logger
 }
 
-export class SignsOfLife implements Disposable {
-  readonly #options: SignsOfLifeOptions
+export class Watchdog implements Disposable {
+  readonly #options: WatchdogOptions
   #timer: Timer | null = null
   #unanswered = 0
   #isDebugged = false
 
-  constructor(options: SignsOfLifeOptions) {
+  constructor(options: WatchdogOptions) {
     this.#options = options
   }
 
   /** The process has sent a message. It is watched from the first one on: until then it loads its code. */
-  heard(): void {
+  received(): void {
     this.#unanswered = 0
-    if (this.#timer === null) this.#askLater()
+    if (this.#timer === null) this.#pingLater()
   }
 
-  /** The answer to `ask`. `isDebugged`: a debugger may stop the process at any time. */
+  /** The answer to `ping`. `isDebugged`: a debugger may stop the process at any time. */
   answered({ isDebugged }: { isDebugged: boolean }): void {
     this.#isDebugged = isDebugged
   }
@@ -52,11 +52,11 @@ export class SignsOfLife implements Disposable {
     this.#timer?.cancel()
   }
 
-  #askLater(): void {
-    this.#timer = this.#options.timers.after(ASK_EVERY_MS, () => {
+  #pingLater(): void {
+    this.#timer = this.#options.timers.after(PING_INTERVAL_MS, () => {
       if (!this.#isDebugged) this.#count()
-      this.#options.ask()
-      this.#askLater()
+      this.#options.ping()
+      this.#pingLater()
     })
   }
 

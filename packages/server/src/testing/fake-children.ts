@@ -28,7 +28,7 @@ class FakeChild implements ChildProcess {
   #hear: (message: unknown) => void = () => {}
   readonly channel = {
     post: (message: unknown) => {
-      if ((message as ToBroker).type !== 'ask-life') this.told.push(message as ToBroker)
+      if ((message as ToBroker).type !== 'ping') this.told.push(message as ToBroker)
       else if (!this.hangs) this.tells({ type: 'alive', isDebugged: this.isDebugged })
     },
     listen: (onMessage: (message: unknown) => void) => {

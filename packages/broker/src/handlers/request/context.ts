@@ -4,7 +4,7 @@
  */
 import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
-import type { ToldCaller } from './forwarded-principal.ts'
+import type { ForwardedPrincipal } from './forwarded-principal.ts'
 
 export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 
@@ -30,8 +30,8 @@ export interface RequestContext {
   readonly closed: AbortSignal
   /** ApiVersions v3 and later name the client's software. */
   identify(softwareName: string, softwareVersion: string): void
-  /** The client is the console of a broker, and asks for this caller. */
-  speakFor(caller: ToldCaller): void
+  /** The client is a service of a broker, and connects on behalf of this caller. */
+  speakFor(caller: ForwardedPrincipal): void
   /** Reads no further request from the client for this time after the reply, in ms. The reply says so. */
   pauseFor(ms: number): void
   /** The connection starts no request until this has settled, not even a pipelined one. Called before the handler returns. */

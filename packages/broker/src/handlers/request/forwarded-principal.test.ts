@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { emptyImage, MetadataImage } from '../../metadata/image/metadata-image.ts'
-import { callerIn, tellCaller } from './forwarded-principal.ts'
+import { signPrincipal, verifyPrincipal } from './forwarded-principal.ts'
 
 function imageWith(incarnation: string): Pick<MetadataImage, 'brokers'> {
   return { brokers: new Map([[1, { incarnation }]]) as unknown as (typeof emptyImage)['brokers'] }
@@ -11,15 +11,15 @@ const CALLER = { address: '10.0.0.7', principal: null }
 
 test('a broker of the cluster can tell for whom its console asks', () => {
   const image = imageWith('one')
-  assert.deepEqual(callerIn(image, tellCaller(image, 1, CALLER)!), CALLER)
+  assert.deepEqual(verifyPrincipal(image, signPrincipal(image, 1, CALLER)!), CALLER)
   const named = { address: '::1', principal: 'User:CN=ann' }
-  assert.deepEqual(callerIn(image, tellCaller(image, 1, named)!), named)
-  assert.equal(tellCaller(image, 2, CALLER), null)
+  assert.deepEqual(verifyPrincipal(image, signPrincipal(image, 1, named)!), named)
+  assert.equal(signPrincipal(image, 2, CALLER), null)
 })
 
 test('who does not know the metadata store can name no caller', () => {
   const image = imageWith('one')
-  const told = JSON.parse(tellCaller(image, 1, CALLER)!.toString())
+  const told = JSON.parse(signPrincipal(image, 1, CALLER)!.toString())
   const changes = [
     { address: '10.0.0.8' },
     { principal: 'User:admin' },
@@ -28,8 +28,9 @@ test('who does not know the metadata store can name no caller', () => {
     { proof: undefined },
     { principal: undefined },
   ]
-  for (const change of changes) assert.equal(callerIn(image, Buffer.from(JSON.stringify({ ...told, ...change }))), null)
-  assert.equal(callerIn(image, tellCaller(imageWith('another'), 1, CALLER)!), null)
+  for (const change of changes)
+    assert.equal(verifyPrincipal(image, Buffer.from(JSON.stringify({ ...told, ...change }))), null)
+  assert.equal(verifyPrincipal(image, signPrincipal(imageWith('another'), 1, CALLER)!), null)
   for (const bytes of ['', 'x', 'null', '7', ' '.repeat(10_000)])
-    assert.equal(callerIn(image, Buffer.from(bytes)), null)
+    assert.equal(verifyPrincipal(image, Buffer.from(bytes)), null)
 })

@@ -1,8 +1,8 @@
 /**
- * For whom the console of a broker asks. It connects to the brokers for each of its callers, and access control lists and the log must
- * see the address of the caller, not that of the console. So it names the caller in a field of ApiVersions that only Ottla knows:
+ * The caller on whose behalf a service connects. A service has a client for each of its callers, and ACLs and the log must see the
+ * caller's address and certificate, not those of the service. So the client forwards them in a field of ApiVersions that only Ottla knows:
  *
- *   { v, broker, address, principal, proof }   principal: null if the caller logs in by itself, or not at all
+ *   { v, broker, address, principal, proof }   principal: null if the caller authenticates with SASL, or not at all
  *                                              proof: HMAC-SHA256 in base64url over address and principal, with the incarnation of
  *                                              `broker` as the key. Only the metadata store has it, so nobody else can name a caller.
  */
@@ -14,7 +14,7 @@ const VERSION = 1
 /** A principal may be long: the subject of a certificate. Strangers can send anything. */
 const BYTES_MAX = 8192
 
-export interface ToldCaller {
+export interface ForwardedPrincipal {
   readonly address: string
   readonly principal: string | null
 }
@@ -22,21 +22,25 @@ export interface ToldCaller {
 type Brokers = Pick<MetadataImage, 'brokers'>
 
 /** Null if the broker is not registered. */
-export function tellCaller(image: Brokers, broker: number, { address, principal }: ToldCaller): Buffer | null {
+export function signPrincipal(
+  image: Brokers,
+  broker: number,
+  { address, principal }: ForwardedPrincipal,
+): Buffer | null {
   const proof = proofOf(image, broker, { address, principal })
-  const told = { v: VERSION, broker, address, principal, proof: proof?.toString('base64url') }
-  return proof && Buffer.from(JSON.stringify(told))
+  const signed = { v: VERSION, broker, address, principal, proof: proof?.toString('base64url') }
+  return proof && Buffer.from(JSON.stringify(signed))
 }
 
-/** Null if no broker of the cluster has told it. */
-export function callerIn(image: Brokers, bytes: Buffer): ToldCaller | null {
+/** Null if no broker of the cluster has signed it. */
+export function verifyPrincipal(image: Brokers, bytes: Buffer): ForwardedPrincipal | null {
   const { broker, address, principal, proof } = fieldsOf(bytes, BYTES_MAX)
   if (typeof broker !== 'number' || typeof address !== 'string' || typeof proof !== 'string') return null
   if (principal !== null && typeof principal !== 'string') return null
   return isProof(proof, proofOf(image, broker, { address, principal })) ? { address, principal } : null
 }
 
-function proofOf({ brokers }: Brokers, broker: number, { address, principal }: ToldCaller): Buffer | null {
+function proofOf({ brokers }: Brokers, broker: number, { address, principal }: ForwardedPrincipal): Buffer | null {
   const sender = brokers.get(broker)
   if (sender === undefined) return null
   return createHmac('sha256', sender.incarnation)

@@ -3,7 +3,7 @@ import { keptText } from '@ottla/base/kept-text.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
 import { KnownRights } from '../../security/known-rights.ts'
 import type { RequestBytes, RequestContext } from './context.ts'
-import type { ToldCaller } from './forwarded-principal.ts'
+import type { ForwardedPrincipal } from './forwarded-principal.ts'
 
 /** Kafka's principal of a client that did not authenticate. */
 export const ANONYMOUS = 'User:ANONYMOUS'
@@ -17,7 +17,7 @@ export class ClientIdentity {
   /** `type:name`. A listener that authenticates its clients sets it before the dispatcher gets any request but ApiVersions. */
   principal = ANONYMOUS
   readonly listener: string
-  /** That of the other end of the connection, or of the caller for whom the console of a broker asks. */
+  /** That of the other end of the connection, or of the caller on whose behalf a service connects. */
   address: string
   readonly port: number
   readonly connectionId: number
@@ -82,7 +82,7 @@ export class ClientIdentity {
     this.#rights[Symbol.dispose]()
   }
 
-  speakFor({ address, principal }: ToldCaller): void {
+  speakFor({ address, principal }: ForwardedPrincipal): void {
     this.address = address
     if (principal !== null) this.principal = principal
     this.#rights[Symbol.dispose]()
@@ -174,7 +174,7 @@ export class ClientRequestContext implements RequestContext {
   acceptBroker(brokerId: number): void {
     this.#client.brokerId = brokerId
   }
-  speakFor(caller: ToldCaller): void {
+  speakFor(caller: ForwardedPrincipal): void {
     this.#client.speakFor(caller)
   }
   identify(softwareName: string, softwareVersion: string): void {
