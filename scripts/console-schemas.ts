@@ -1,5 +1,5 @@
 /**
- * Writes the JSON schemas of the console's API from its types, packages/console/src/api.ts, with their comments. The API has them in its
+ * Writes the JSON schemas of the console's API from its types (`TYPES`), with their comments. The API has them in its
  * OpenAPI description. Run it after a change of the types:
  *
  *     scripts/node26 scripts/console-schemas.ts && npx biome check --write packages/console/src/server/api/schemas.json
@@ -13,8 +13,8 @@ import { descendants, readSource } from './tidy-source.ts'
 type Schema = Readonly<Record<string, unknown>>
 
 const ROOT = dirname(dirname(fileURLToPath(import.meta.url)))
-const TYPES = 'packages/console/src/api.ts'
-/** The smallest project with this file. */
+const TYPES = ['packages/console/src/api.ts', 'packages/console/src/views.ts']
+/** The smallest project with these files. */
 const PROJECT = 'packages/console/src/pages/tsconfig.json'
 export const SCHEMAS_FILE = join(ROOT, 'packages/console/src/server/api/schemas.json')
 
@@ -41,7 +41,8 @@ const KEYWORDS: Readonly<Record<number, Schema>> = {
 
 export function consoleSchemas(): string {
   const schemas: Record<string, Schema> = {}
-  for (const node of descendants(readSource(ROOT, TYPES, PROJECT)) as Iterable<TypeNode>) {
+  const nodes = TYPES.flatMap((path) => descendants(readSource(ROOT, path, PROJECT)))
+  for (const node of nodes as Iterable<TypeNode>) {
     const isInterface = node.kind === SyntaxKind.InterfaceDeclaration
     if (!isInterface && node.kind !== SyntaxKind.TypeAliasDeclaration) continue
     const schema = isInterface ? interfaceSchema(node) : schemaOf(node.type!)
@@ -87,7 +88,7 @@ function schemaOf(node: TypeNode): Schema {
     case SyntaxKind.TypeReference:
       return referenceSchema(node)
     default:
-      throw new Error(`Cannot describe the type ${node.getText()} of ${TYPES}`)
+      throw new Error(`Cannot describe the type ${node.getText()}`)
   }
 }
 

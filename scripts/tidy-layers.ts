@@ -24,7 +24,8 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
     only: {
       broker: ['bucket/bucket.ts', 'configured-objects.ts', 'log/inspection/dump.ts', 'log/inspection/verify.ts'],
       console: [
-        'api.ts',
+        'views.ts',
+        'server/log-directories.ts',
         'server/cluster-memory.ts',
         'server/cluster-state.ts',
         'server/groups/describe-groups.ts',

@@ -13,7 +13,7 @@ import { AuthenticationError } from '@ottla/client/errors.ts'
 import type { SaslOptions } from '@ottla/client/sasl.ts'
 import { blockOf } from './address-block.ts'
 import { ApiFailure, isAboutCertificates } from './api/failures.ts'
-import { ClusterMemory } from './cluster-memory.ts'
+import { type Access, ClusterMemory } from './cluster-memory.ts'
 import type { Login } from './guard.ts'
 import type { ClusterAddress, SaslMechanism } from './settings.ts'
 import type { Caller } from './thread/messages.ts'
@@ -26,12 +26,6 @@ export const USERS_MAX = 200
 /** From one address, until the brokers accept them: somebody who tries passwords must not take the places of all users. */
 export const NEW_LOGINS_MAX = USERS_MAX / 4
 const CONNECT_TIMEOUT_MS = 5_000
-
-/** What is remembered from earlier requests stays with the login, because another user may not see it. */
-export interface Access {
-  readonly client: Client
-  readonly memory: ClusterMemory
-}
 
 /** Each has a client of its own, as what the brokers allow depends on both. */
 export interface User {

@@ -1,12 +1,12 @@
 /**
- * What the console remembers for one login between two requests: figures that several pages ask for at the same time, and the
+ * What is cached for one user between two requests: results that several pages ask for at the same time, and the
  * last counts, from which rates are computed. Nothing is read while nobody asks.
  */
 import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
-import type { Rates } from '../api.ts'
+import type { Rates } from '../views.ts'
 import { CommitHistory } from './groups/commit-history.ts'
 import { KnownGroups } from './groups/known-groups.ts'
 import { PastEnds } from './groups/past-ends.ts'
@@ -14,7 +14,6 @@ import { RecordTimes } from './groups/record-times.ts'
 import { GrowthRates } from './growth-rates.ts'
 import { ANSWER_MS_MAX } from './log-directories.ts'
 import { ReadableTopics } from './records/readable-topics.ts'
-import type { Traffic } from './thread/messages.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
@@ -23,12 +22,18 @@ const SHARED_MS_MAX = 30_000
 /** Above it, the ends of all partitions cost too much for a figure on the first page. */
 const COUNTED_PARTITIONS_MAX = 2_000
 
+/** What a view is read with. Each user has a memory of their own, because another user may not be authorized to see its content. */
+export interface Access {
+  readonly client: Client
+  readonly memory: ClusterMemory
+}
+
 interface Counted {
   readonly topics: readonly TopicDescription[]
   /** Empty if the caller has no right to see the state of the brokers. Then it sees no traffic either. */
   readonly directories: readonly LogDirectory[]
-  /** Null unless all brokers were counted. */
-  readonly traffic: Traffic | null
+  /** The bytes that the brokers have received and sent, which Kafka's protocol does not report. Null unless all brokers were counted. */
+  readonly traffic: { readonly brokers: number; readonly inBytes: number; readonly outBytes: number } | null
 }
 
 interface LedPartition {

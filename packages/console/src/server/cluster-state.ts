@@ -2,12 +2,10 @@
 import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
 import { describeCluster, type LogDirectory, listTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import { isRetriable } from '@ottla/client/retry.ts'
-import type { BrokerSummary, Problem } from '../api.ts'
-import type { Access } from './clients.ts'
+import type { BrokerSummary, Problem } from '../views.ts'
+import type { Access } from './cluster-memory.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
-
-export { ANSWER_MS_MAX } from './log-directories.ts'
 
 export interface ClusterState {
   readonly clusterId: string

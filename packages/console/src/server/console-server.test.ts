@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { NetworkError } from '@ottla/base/network/network.ts'
+import { withProperty } from '@ottla/base/with-property.fixture.ts'
 import { Broker } from '@ottla/broker/broker.ts'
 import { LocalCluster } from '@ottla/broker/local-cluster.ts'
 import { createTopics, describeTopics } from '@ottla/client/admin.ts'
@@ -22,7 +23,7 @@ import type {
 } from '../api.ts'
 import { ClusterMemory } from './cluster-memory.ts'
 import { readCluster } from './cluster-state.ts'
-import { TestConsole, withProperty } from './testing.ts'
+import { TestConsole } from './testing.ts'
 import { partitionFigures } from './topic-figures.ts'
 
 async function open() {

@@ -4,7 +4,7 @@ import type { Client } from '@ottla/client/client.ts'
 import type { DeletionPlan } from '../api.ts'
 import { ApiFailure, orThrow } from './api/failures.ts'
 import { objectOf, wholeIn } from './api/route.ts'
-import type { Access } from './clients.ts'
+import type { Access } from './cluster-memory.ts'
 
 /** Deletes nothing. A partition keeps all records from the first one on that is at least as new as the time. */
 export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {

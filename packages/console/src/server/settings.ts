@@ -1,6 +1,7 @@
 /** What the console must know of the brokers and of its own rules. Plain data: it is copied to the thread of the console. */
 
 import type { ClientTls, TlsIdentity } from '@ottla/base/network/tls/tls-settings.ts'
+import type { MaskRules } from './records/masks.ts'
 
 export interface ConsoleSettings {
   /** For callers at an address of the console's own. */
@@ -17,13 +18,6 @@ export interface ConsoleSettings {
   /** Where the schemas of records are. Without it, records with a schema show as hex. */
   readonly registry?: RegistryAddress | null
   readonly masks?: MaskRules
-}
-
-export interface MaskRules {
-  /** Names or paths, as `password`, `*secret*` or `card.number`. They count at every depth. */
-  readonly hidden: readonly string[]
-  /** If not empty, all other values are hidden. */
-  readonly shown: readonly string[]
 }
 
 export interface RegistryAddress {

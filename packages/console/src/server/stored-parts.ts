@@ -3,7 +3,7 @@
 import { describeRemoteLogs } from '@ottla/client/admin/remote-logs.ts'
 import type { TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { StoredPart } from '../api.ts'
+import type { StoredPart } from '../views.ts'
 import { ANSWER_MS_MAX } from './log-directories.ts'
 
 /** By partition. Empty if the topic is not tiered, or if the caller may not see it. Those whose leader does not answer soon are missing. */

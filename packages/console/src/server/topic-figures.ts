@@ -2,8 +2,8 @@
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
-import type { TopicFigures } from '../api.ts'
-import type { ApiContext } from './api/route.ts'
+import type { TopicFigures } from '../views.ts'
+import type { Access } from './cluster-memory.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 import { lastRecordTimes } from './records/last-records.ts'
 
@@ -25,7 +25,7 @@ export async function partitionFigures(
 }
 
 /** Topics that do not exist, or that the caller may not see, are left out. */
-export async function topicFigures({ client, memory }: ApiContext, names: readonly string[]): Promise<TopicFigures[]> {
+export async function topicFigures({ client, memory }: Access, names: readonly string[]): Promise<TopicFigures[]> {
   const topics = (await describeTopics(client, names)).filter(({ error }) => error === null)
   const figures = await figuresOf(client, topics)
   const ends = topics.flatMap(({ name: topic }) =>

@@ -3,9 +3,8 @@
 import { describeShareRecords } from '@ottla/client/admin/share-records.ts'
 import { describeGroups, type GroupDescription, listGroups } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { Group, GroupSummary, RecordsInFlight } from '../../api.ts'
-import { orThrow } from '../api/failures.ts'
-import type { Access } from '../clients.ts'
+import type { Group, GroupSummary, RecordsInFlight } from '../../views.ts'
+import type { Access } from '../cluster-memory.ts'
 import { inParallel } from '../in-parallel.ts'
 import { ANSWER_MS_MAX } from '../log-directories.ts'
 import { type AskedGroup, GROUP_MS_MAX, groupLags, type PartitionLag } from './group-lag.ts'
@@ -63,7 +62,7 @@ function askedOf({ groupId: name, members, type }: GroupDescription): AskedGroup
 
 export async function describe(access: Access, name: string): Promise<Group> {
   const [group] = await describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
-  orThrow(group)
+  if (group?.error) throw group.error
   const [allLags, inFlight] = await Promise.all([
     groupLags(access, [askedOf(group!)]),
     group!.type === 'share' ? recordsInFlight(access, name) : null,

@@ -1,7 +1,7 @@
 /** Computes the lag of groups in records and in seconds, with a verdict for each partition. */
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Access } from '../clients.ts'
+import type { Access } from '../cluster-memory.ts'
 import { inParallel } from '../in-parallel.ts'
 import { type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
 import { type PartitionProgress, verdictOf } from './verdict.ts'

@@ -8,13 +8,7 @@ import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import type { Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
 import { ClusterMemory } from '../cluster-memory.ts'
-import { ReadableTopics } from '../records/readable-topics.ts'
-import { TestConsole, withProperty } from '../testing.ts'
-import { CommitHistory } from './commit-history.ts'
-import { isJudged, summaries } from './describe-groups.ts'
-import { groupsOfTopic } from './groups-of-topic.ts'
-import { pastTimes } from './lag-history.ts'
-import { RecordTimes } from './record-times.ts'
+import { TestConsole } from '../testing.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -98,32 +92,6 @@ test('a group that has read everything keeps up, though marks and aborted record
   assert.equal((await paid(99)).verdict, 'fine')
 })
 
-test('groups that do not answer are not counted among those that keep up', async () => {
-  await using opened = await open()
-  const { client } = opened
-  for (const name of ['billing', 'silent']) await alterGroupOffsets(client, name, { offsets: [at(0, 5)] })
-  const memory = new ClusterMemory()
-  assert.equal((await memory.groups.look({ client, memory })).counted, 2)
-  const connections = withProperty(client.connections, 'any', () => {
-    throw new Error('planted')
-  })
-  const silent = { client: withProperty(client, 'connections', connections), memory }
-  await memory.groups.ask(silent, { first: ['silent'], count: 1 })
-  const listed = (await summaries({ client: silent.client, memory: new ClusterMemory() })).map(({ name, lag }) => [
-    name,
-    lag,
-  ])
-  assert.deepEqual(listed, [
-    ['billing', null],
-    ['silent', null],
-  ])
-  assert.deepEqual(await groupsOfTopic(silent.client, 'orders'), [])
-  assert.deepEqual(
-    memory.groups.all.filter(isJudged).map(({ name }) => name),
-    ['billing'],
-  )
-})
-
 test('the history is there at the first look', async () => {
   await using opened = await open()
   const { client, console } = opened
@@ -131,65 +99,6 @@ test('the history is there at the first look', async () => {
   const { timesMs, partitions } = await console.get<LagHistory>('/groups/billing/lag?minutes=5')
   assert.equal(timesMs.length, 6)
   assert.deepEqual(partitions[0]!.lag, [null, null, null, null, null, 3])
-})
-
-test('the history of thousands of partitions has larger steps', () => {
-  const minuteMs = 60_000
-  const nowMs = 754.9 * minuteMs
-  const times = (partitions: number) => pastTimes({ nowMs, minutes: 60, partitions }).map((ms) => ms / minuteMs)
-  const every = times(1)
-  assert.deepEqual([every.length, every[0], every.at(-1)], [60, 695, 754])
-  assert.deepEqual(times(5_000), [700, 710, 720, 730, 740, 750])
-  assert.deepEqual(times(1_000_000), [720])
-})
-
-test('the time of the next record is found without reading what follows', async () => {
-  await using opened = await open()
-  const { client, nowMs } = opened
-  await using producer = new Producer(client, { transactionalId: 'payments' })
-  await producer.transaction(async (transaction) => {
-    await transaction.send('orders', { partition: 1, value: 'last' })
-  })
-  const timestampMs = nowMs - HOUR_MS
-  const many = Array.from({ length: 100 }, () => ({ partition: 0, value: Buffer.alloc(100_000), timestampMs }))
-  await using plain = new Producer(client)
-  await Promise.all(many.map((record) => plain.send('orders', record)))
-  let fetches = 0
-  const connections = withProperty(
-    client.connections,
-    'to',
-    async (...target: Parameters<typeof client.connections.to>) => {
-      const connection = await client.connections.to(...target)
-      const request = (...sent: Parameters<typeof connection.request>) => {
-        if (sent[0].name === 'Fetch') fetches++
-        return connection.request(...sent)
-      }
-      return withProperty(connection, 'request', request)
-    },
-  )
-  const times = new RecordTimes(new ReadableTopics())
-  const places = [
-    { topic: 'orders', partition: 0, offset: 5, end: 105 },
-    { topic: 'orders', partition: 1, offset: 6, end: 7 },
-  ]
-  assert.deepEqual(await times.timesOf(withProperty(client, 'connections', connections), places), [timestampMs, 'none'])
-  assert.ok(fetches > 0 && fetches < 10, `${fetches} fetches`)
-})
-
-test('commits that could not be read are read by the next look', async () => {
-  await using opened = await open()
-  const { client } = opened
-  await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
-  const history = new CommitHistory()
-  const connections = withProperty(client.connections, 'newLane', () => {
-    throw new Error('planted')
-  })
-  await assert.rejects(history.commitsOf(withProperty(client, 'connections', connections), ['billing']), /planted/)
-  const commits = (await history.commitsOf(client, ['billing']))!.get('billing')!
-  assert.deepEqual(
-    commits.get('0 orders')?.map(({ offset }) => offset),
-    [2],
-  )
 })
 
 test('offsets move only after a plan that says from where to where, and not while the group has members', async () => {

@@ -1,6 +1,6 @@
 /** Finds the time of the last record of partitions, with one fetch for all of them. */
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { Access } from '../clients.ts'
+import type { Access } from '../cluster-memory.ts'
 import { patiently } from './patiently.ts'
 
 export interface LastRecord {

@@ -10,7 +10,13 @@
  */
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import { matchesWildcards } from '@ottla/base/wildcards.ts'
-import type { MaskRules } from '../settings.ts'
+
+export interface MaskRules {
+  /** Names or paths, as `password`, `*secret*` or `card.number`. They count at every depth. */
+  readonly hidden: readonly string[]
+  /** If not empty, all other values are hidden. */
+  readonly shown: readonly string[]
+}
 
 const MASK_TEXT = '•••'
 export const MASK = `"${MASK_TEXT}"`

@@ -9,8 +9,8 @@ import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
 import type { Content, RecordLine, RecordRow } from '../../api.ts'
 import { isCut } from '../../pages/whole-records.ts'
 import { Schemas } from '../formats/schemas.ts'
-import type { MaskRules } from '../settings.ts'
 import { TestConsole } from '../testing.ts'
+import type { MaskRules } from './masks.ts'
 import { RecordReader } from './record-reader.ts'
 
 const USER = {
