@@ -13,7 +13,7 @@ const FILES_MAX = 630
 
 /** Code that a broker loads when a setting, an option or a request needs it. */
 const LATER = [
-  /^packages\/console\//,
+  /^packages\/(console|insight)\//,
   /^packages\/client\/src\/registry\//,
   /^packages\/broker\/src\/(admin|share|telemetry|security\/oauth)\//,
   /^packages\/broker\/src\/metadata\/store\/etcd\//,

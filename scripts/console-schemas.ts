@@ -13,7 +13,7 @@ import { descendants, readSource } from './tidy-source.ts'
 type Schema = Readonly<Record<string, unknown>>
 
 const ROOT = dirname(dirname(fileURLToPath(import.meta.url)))
-const TYPES = ['packages/console/src/api.ts', 'packages/console/src/views.ts']
+const TYPES = ['packages/console/src/api.ts', 'packages/insight/src/views.ts']
 /** The smallest project with these files. */
 const PROJECT = 'packages/console/src/pages/tsconfig.json'
 export const SCHEMAS_FILE = join(ROOT, 'packages/console/src/server/api/schemas.json')

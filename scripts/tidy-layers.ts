@@ -18,24 +18,21 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
   base: { imports: [] },
   protocol: { imports: ['base'] },
   client: { imports: ['base', 'protocol'] },
-  // The command line has no protocol code. `ottla top` shows what the console shows, by the same rules.
+  // The views of a cluster that the console and `ottla top` share.
+  insight: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts'] } },
+  // The command line has no protocol code.
   cli: {
-    imports: ['base', 'client'],
+    imports: ['base', 'client', 'insight'],
     only: {
       broker: ['bucket/bucket.ts', 'configured-objects.ts', 'log/inspection/dump.ts', 'log/inspection/verify.ts'],
-      console: [
-        'views.ts',
-        'server/log-directories.ts',
-        'server/cluster-memory.ts',
-        'server/cluster-state.ts',
-        'server/groups/describe-groups.ts',
-        'server/records/newest-records.ts',
-      ],
     },
     inTests: { broker: ['testing/linked-clusters.ts', 'testing/still-world.ts'], protocol: ['records/batch.ts'] },
   },
   // The console is a client of the cluster, as every other program.
-  console: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts', 'local-cluster.ts'] } },
+  console: {
+    imports: ['base', 'protocol', 'client', 'insight'],
+    inTests: { broker: ['broker.ts', 'local-cluster.ts'] },
+  },
   // A follower fetches through a client connection; its tests need a fake broker. A link to another cluster is a client of both.
   broker: {
     imports: ['base', 'protocol'],

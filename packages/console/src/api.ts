@@ -5,9 +5,9 @@
  *
  * Offsets are numbers: they stay exact up to 2^53. Values of settings and records are texts, so that no digit is lost.
  */
-import type { BrokerSummary, Problem, Rates, StoredPart } from './views.ts'
+import type { BrokerSummary, Problem, Rates, StoredPart } from '@ottla/insight/views.ts'
 
-export type * from './views.ts'
+export type * from '@ottla/insight/views.ts'
 
 /** The body of every answer with a status of 400 or more. */
 export interface ApiError {

@@ -3,7 +3,7 @@
  * names of npm packages become addresses. A browser needs about 40 small files, which it keeps until they change. `index.html` names
  * them all, so that the browser asks for them at once, and not for each when it has read the one that imports it.
  *
- * - `/assets/NAME` is a file of `pages/`, or a module of preact.
+ * - `/assets/NAME` is a file of `pages/`, or a module of a package that they import.
  * - Each other path is `index.html`, because the pages have addresses of their own, as `/topics/orders`. Its `<base>` leads back to
  *   the root by `../`, so the console works below any path of a proxy.
  */
@@ -30,7 +30,11 @@ const TYPES: Readonly<Record<string, string>> = {
 }
 
 /** The modules that pages import by the names of packages. */
-const PACKAGES: Readonly<Record<string, string>> = { preact: 'preact.mjs', 'preact/hooks': 'hooks.mjs' }
+const PACKAGES: Readonly<Record<string, string>> = {
+  preact: 'preact.mjs',
+  'preact/hooks': 'hooks.mjs',
+  '@ottla/insight/json-text.ts': 'json-text.ts',
+}
 
 const ASSETS = '/assets/'
 /** The first part of the address of each page; app.ts chooses the page by it. */
@@ -99,7 +103,7 @@ function locationOf(name: string): URL | null {
 
 function fileOf(name: string, text: string): PageFile {
   const body = /\.(ts|mjs)$/.test(name)
-    ? text.replace(/(from\s*|import\s*)(["'])(preact(?:\/hooks)?)\2/g, asAddress)
+    ? text.replace(/(from\s*|import\s*)(["'])(preact(?:\/hooks)?|@ottla\/insight\/json-text\.ts)\2/g, asAddress)
     : text
   const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 22)}"`
   return { contentType: TYPES[name.slice(name.lastIndexOf('.') + 1)]!, body, etag }

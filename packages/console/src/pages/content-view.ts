@@ -1,9 +1,10 @@
 /** A key, a value or a header as a tree, as text or as bytes. All of it is text: nothing in a record becomes a part of the page. */
+
+import { readJson } from '@ottla/insight/json-text.ts'
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Content } from '../api.ts'
 import { useConsole } from './console-context.ts'
-import { readJson } from './json-text.ts'
 import { type FieldActions, JsonTree } from './json-tree.ts'
 import { Choice, Copy } from './parts.ts'
 import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'

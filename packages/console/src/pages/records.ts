@@ -1,4 +1,6 @@
 /** The records of a topic: newest first, searched, or as they arrive; and beside them the one that is open. */
+
+import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text.ts'
 import { h, type JSX } from 'preact'
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Content, RecordRow } from '../api.ts'
@@ -8,7 +10,6 @@ import { addressOf, useConsole } from './console-context.ts'
 import { ContentLine } from './content-view.ts'
 import { useLate } from './data.ts'
 import { endFirstSteps } from './first-steps.ts'
-import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from './json-text.ts'
 import { Failure, Icon } from './parts.ts'
 import { silentBrokers } from './problem-text.ts'
 import { RecordBar } from './record-bar.ts'

@@ -11,6 +11,9 @@ import { LocalCluster } from '@ottla/broker/local-cluster.ts'
 import { createTopics, describeTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import { readCluster } from '@ottla/insight/cluster/cluster-state.ts'
+import { partitionFigures } from '@ottla/insight/cluster/topic-stats.ts'
+import { ClusterMemory } from '@ottla/insight/cluster-memory.ts'
 import type {
   ClusterOverview,
   DeletionPlan,
@@ -21,10 +24,7 @@ import type {
   TopicFigures,
   TopicSummary,
 } from '../api.ts'
-import { ClusterMemory } from './cluster-memory.ts'
-import { readCluster } from './cluster-state.ts'
 import { TestConsole } from './testing.ts'
-import { partitionFigures } from './topic-figures.ts'
 
 async function open() {
   const stack = new AsyncDisposableStack()

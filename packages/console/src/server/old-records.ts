@@ -1,10 +1,10 @@
 /** Plans which records of a topic are deleted because they are old, carries the plan out, and knows how old the oldest record is. */
 import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import type { Access } from '@ottla/insight/cluster-memory.ts'
 import type { DeletionPlan } from '../api.ts'
 import { ApiFailure, orThrow } from './api/failures.ts'
 import { objectOf, wholeIn } from './api/route.ts'
-import type { Access } from './cluster-memory.ts'
 
 /** Deletes nothing. A partition keeps all records from the first one on that is at least as new as the time. */
 export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {

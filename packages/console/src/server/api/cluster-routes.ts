@@ -3,9 +3,9 @@ import { VERSION } from '@ottla/base/version.ts'
 import { describeMirrors, worstState } from '@ottla/client/admin/mirrors.ts'
 import { listGroups } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { readCluster } from '@ottla/insight/cluster/cluster-state.ts'
+import { ANSWER_MS_MAX } from '@ottla/insight/cluster/log-directories.ts'
 import type { ClusterOverview, MirrorSummary } from '../../api.ts'
-import { readCluster } from '../cluster-state.ts'
-import { ANSWER_MS_MAX } from '../log-directories.ts'
 import type { ApiContext, Route } from './route.ts'
 
 export const CLUSTER_ROUTES: readonly Route[] = [

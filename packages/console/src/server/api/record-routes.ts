@@ -4,12 +4,10 @@ import { describeTopics } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
-import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
-import { liveLines } from '../records/live-view.ts'
-import { patiently } from '../records/patiently.ts'
-import { pathOf, RecordFilter } from '../records/record-filter.ts'
-import { Search, type SearchOptions } from '../records/search.ts'
+import { liveLines } from '@ottla/insight/records/live-view.ts'
+import { patiently } from '@ottla/insight/records/patiently.ts'
+import { pathOf, RecordFilter } from '@ottla/insight/records/record-filter.ts'
+import { Search, type SearchOptions } from '@ottla/insight/records/search.ts'
 import {
   cursorLengthMax,
   cursorOf,
@@ -18,8 +16,10 @@ import {
   planOf,
   planOfCursor,
   type SearchPlan,
-} from '../records/search-ranges.ts'
-import { BEFORE_STABLE, BEHIND_STABLE, stableOffsets, transactionOf } from '../records/transactions.ts'
+} from '@ottla/insight/records/search-ranges.ts'
+import { BEFORE_STABLE, BEHIND_STABLE, stableOffsets, transactionOf } from '@ottla/insight/records/transactions.ts'
+import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
+import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
 import { ApiFailure, orThrow } from './failures.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 

@@ -10,12 +10,12 @@ import {
   incrementalAlterConfigs,
   type TopicDescription,
 } from '@ottla/client/admin.ts'
+import { allTopics } from '@ottla/insight/cluster/cluster-state.ts'
+import { storedParts } from '@ottla/insight/cluster/stored-parts.ts'
+import { partitionFigures, topicFigures } from '@ottla/insight/cluster/topic-stats.ts'
+import { groupsOfTopic } from '@ottla/insight/groups/groups-of-topic.ts'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
-import { allTopics } from '../cluster-state.ts'
-import { groupsOfTopic } from '../groups/groups-of-topic.ts'
 import { carryOutDeletion, oldestRecordMs, planDeletion } from '../old-records.ts'
-import { storedParts } from '../stored-parts.ts'
-import { partitionFigures, topicFigures } from '../topic-figures.ts'
 import { ApiFailure, orThrow } from './failures.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 

@@ -2,8 +2,8 @@
 import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
 import { describeCluster, type LogDirectory, listTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import { isRetriable } from '@ottla/client/retry.ts'
+import type { Access } from '../cluster-memory.ts'
 import type { BrokerSummary, Problem } from '../views.ts'
-import type { Access } from './cluster-memory.ts'
 import { problemsOf } from './cluster-problems.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 

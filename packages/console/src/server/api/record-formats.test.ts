@@ -6,12 +6,12 @@ import { createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
+import { Schemas } from '@ottla/insight/formats/schemas.ts'
+import type { MaskRules } from '@ottla/insight/records/masks.ts'
+import { RecordReader } from '@ottla/insight/records/record-reader.ts'
 import type { Content, RecordLine, RecordRow } from '../../api.ts'
 import { isCut } from '../../pages/whole-records.ts'
-import { Schemas } from '../formats/schemas.ts'
 import { TestConsole } from '../testing.ts'
-import type { MaskRules } from './masks.ts'
-import { RecordReader } from './record-reader.ts'
 
 const USER = {
   type: 'record',

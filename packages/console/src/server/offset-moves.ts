@@ -8,9 +8,9 @@ import {
   type OffsetSpec,
 } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { OffsetMove, OffsetPlan } from '../../api.ts'
-import { ApiFailure, orThrow } from '../api/failures.ts'
-import { objectOf, textIn, wholeIn } from '../api/route.ts'
+import type { OffsetMove, OffsetPlan } from '../api.ts'
+import { ApiFailure, orThrow } from './api/failures.ts'
+import { objectOf, textIn, wholeIn } from './api/route.ts'
 
 /** Throws ApiFailure if the body has another form. */
 export function moveOf(body: unknown): OffsetMove {

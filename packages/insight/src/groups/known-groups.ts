@@ -3,8 +3,8 @@
  * for the ones that nobody has asked for the longest time. So a look costs the same with any number of groups.
  */
 import type { Client } from '@ottla/client/client.ts'
-import type { GroupSummary, GroupsBehind } from '../../views.ts'
 import type { Access } from '../cluster-memory.ts'
+import type { GroupSummary, GroupsBehind } from '../views.ts'
 import { FIGURES_MAX, figures, isJudged, withoutFigures } from './describe-groups.ts'
 
 const FURTHEST_SHOWN = 5

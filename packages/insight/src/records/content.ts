@@ -1,8 +1,9 @@
 /**
  * Shows bytes as people read them. The text of a value is never parsed and written again, so each digit stays as it was sent.
  */
-import type { Content } from '../../views.ts'
+
 import { plainText } from '../formats/json-values.ts'
+import type { Content } from '../views.ts'
 
 /** Larger values count as JSON by their first and last character. */
 const PARSED_BYTES_MAX = 262_144

@@ -9,7 +9,7 @@
  * count. The *frontier* is the rank that was reached: no record that is still to be read comes before it in the order of the search.
  */
 
-import type { RecordRow } from '../../views.ts'
+import type { RecordRow } from '../views.ts'
 import type { Unread } from './arrival.ts'
 import type { Range } from './search-ranges.ts'
 

@@ -6,8 +6,8 @@ import { alterGroupOffsets, createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import { ClusterMemory } from '@ottla/insight/cluster-memory.ts'
 import type { Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
-import { ClusterMemory } from '../cluster-memory.ts'
 import { TestConsole } from '../testing.ts'
 
 const HOUR_MS = 3_600_000

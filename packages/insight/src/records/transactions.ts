@@ -6,7 +6,7 @@ import type { Client } from '@ottla/client/client.ts'
 import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
 import { isTransactional } from '@ottla/protocol/records/batch.ts'
-import type { RecordRow } from '../../views.ts'
+import type { RecordRow } from '../views.ts'
 
 export interface ReadRecord extends ConsumerRecord {
   readonly transaction?: NonNullable<RecordRow['transaction']>

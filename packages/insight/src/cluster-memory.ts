@@ -6,14 +6,14 @@ import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
-import type { Rates } from '../views.ts'
+import { GrowthRates } from './cluster/growth-rates.ts'
+import { ANSWER_MS_MAX } from './cluster/log-directories.ts'
 import { CommitHistory } from './groups/commit-history.ts'
 import { KnownGroups } from './groups/known-groups.ts'
 import { PastEnds } from './groups/past-ends.ts'
 import { RecordTimes } from './groups/record-times.ts'
-import { GrowthRates } from './growth-rates.ts'
-import { ANSWER_MS_MAX } from './log-directories.ts'
 import { ReadableTopics } from './records/readable-topics.ts'
+import type { Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10

@@ -3,10 +3,10 @@
 import { describeShareRecords } from '@ottla/client/admin/share-records.ts'
 import { describeGroups, type GroupDescription, listGroups } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { Group, GroupSummary, RecordsInFlight } from '../../views.ts'
+import { ANSWER_MS_MAX } from '../cluster/log-directories.ts'
 import type { Access } from '../cluster-memory.ts'
 import { inParallel } from '../in-parallel.ts'
-import { ANSWER_MS_MAX } from '../log-directories.ts'
+import type { Group, GroupSummary, RecordsInFlight } from '../views.ts'
 import { type AskedGroup, GROUP_MS_MAX, groupLags, type PartitionLag } from './group-lag.ts'
 import { groupVerdict } from './verdict.ts'
 

@@ -11,8 +11,8 @@ import { SchemaRegistryError } from '@ottla/client/errors.ts'
 import { ByteReader } from '@ottla/client/registry/byte-reader.ts'
 import { type ReferencedSchema, type RegisteredSchema, schemaOf } from '@ottla/client/registry/registered-schema.ts'
 import type { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
-import type { Content, ReasonCode } from '../../views.ts'
 import { dropOldest } from '../drop-oldest.ts'
+import type { Content, ReasonCode } from '../views.ts'
 import { jsonMaker } from './json-maker.ts'
 
 export interface SchemaDecoder {

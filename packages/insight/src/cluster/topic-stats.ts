@@ -2,10 +2,10 @@
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
+import type { Access } from '../cluster-memory.ts'
+import { lastRecordTimes } from '../records/last-records.ts'
 import type { TopicFigures } from '../views.ts'
-import type { Access } from './cluster-memory.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
-import { lastRecordTimes } from './records/last-records.ts'
 
 export interface PartitionFigures {
   readonly start: number

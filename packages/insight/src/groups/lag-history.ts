@@ -4,8 +4,8 @@
  */
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { listGroupOffsets } from '@ottla/client/admin.ts'
-import type { LagHistory } from '../../views.ts'
 import type { Access } from '../cluster-memory.ts'
+import type { LagHistory } from '../views.ts'
 
 const MINUTE_MS = 60_000
 /** Each lag of the past takes a question to a broker. With more of them, the history has larger steps. */

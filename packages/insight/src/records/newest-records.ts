@@ -1,7 +1,7 @@
 /** Reads the newest records of a topic, over all partitions. While nothing arrives, nothing is read again. */
 import type { Client } from '@ottla/client/client.ts'
-import type { RecordRow } from '../../views.ts'
 import { Schemas } from '../formats/schemas.ts'
+import type { RecordRow } from '../views.ts'
 import { RecordFilter } from './record-filter.ts'
 import { RecordReader } from './record-reader.ts'
 import { Search } from './search.ts'

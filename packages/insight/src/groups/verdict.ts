@@ -4,7 +4,7 @@
  * The rules are those of Burrow with these changes: the lag is that of now, and not that of the last commit. The first records after a
  * quiet time raise no alarm. A group that is behind is never `fine`, also while its lag shrinks.
  */
-import type { Verdict } from '../../views.ts'
+import type { Verdict } from '../views.ts'
 import { RECENT_COMMITS } from './commit-history.ts'
 
 export interface PartitionProgress {
