@@ -84,7 +84,8 @@ test('each file and folder that ARCHITECTURE.md names is there', () => {
 
 test('each source file that another page names is there', () => {
   const missing = pages.flatMap((page) => {
-    const named = [...read(page).matchAll(/(?<![\w.*/-])[\w-][\w./-]*\.ts\b/g)].map(([path]) => path)
+    const text = read(page).replaceAll(/@ottla\/(\w+)\//g, 'packages/$1/src/')
+    const named = [...text.matchAll(/(?<![\w.*/-])[\w-][\w./-]*\.ts\b/g)].map(([path]) => path)
     const gone = named.filter((path) => !files.some((file) => `/${file}`.endsWith(`/${path}`)))
     return gone.map((path) => `${page}: there is no ${path}`)
   })

@@ -1,6 +1,6 @@
 /** Says what a page shows: sentences on top, and tables whose rows lead to other pages. Pure: the screen decides what has room. */
 import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import { isJudged } from '@ottla/insight/groups/describe-groups.ts'
+import { isJudged } from '@ottla/insight/groups.ts'
 import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views.ts'
 import { bytesText, countText } from '../output.ts'
 import type { ClusterFigures, Place, Reading, TopicFigures } from './readings.ts'

@@ -11,9 +11,7 @@ import { LocalCluster } from '@ottla/broker/local-cluster.ts'
 import { createTopics, describeTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import { readCluster } from '@ottla/insight/cluster/cluster-state.ts'
-import { partitionFigures } from '@ottla/insight/cluster/topic-stats.ts'
-import { ClusterMemory } from '@ottla/insight/cluster-memory.ts'
+import { ClusterMemory, partitionFigures, readCluster } from '@ottla/insight/cluster.ts'
 import type {
   ClusterOverview,
   DeletionPlan,

@@ -1,7 +1,7 @@
 /** Plans which records of a topic are deleted because they are old, carries the plan out, and knows how old the oldest record is. */
 import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { Access } from '@ottla/insight/cluster-memory.ts'
+import type { Access } from '@ottla/insight/cluster.ts'
 import type { DeletionPlan } from '../api.ts'
 import { ApiFailure, orThrow } from './api/failures.ts'
 import { objectOf, wholeIn } from './api/route.ts'

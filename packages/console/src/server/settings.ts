@@ -1,7 +1,7 @@
 /** What the console must know of the brokers and of its own rules. Plain data: it is copied to the thread of the console. */
 
 import type { ClientTls, TlsIdentity } from '@ottla/base/network/tls/tls-settings.ts'
-import type { MaskRules } from '@ottla/insight/records/masks.ts'
+import type { MaskRules } from '@ottla/insight/records.ts'
 
 export interface ConsoleSettings {
   /** For callers at an address of the console's own. */

@@ -6,7 +6,7 @@ import { alterGroupOffsets, createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import { ClusterMemory } from '@ottla/insight/cluster-memory.ts'
+import { ClusterMemory } from '@ottla/insight/cluster.ts'
 import type { Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
 import { TestConsole } from '../testing.ts'
 

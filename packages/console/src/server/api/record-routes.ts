@@ -4,20 +4,25 @@ import { describeTopics } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import { liveLines } from '@ottla/insight/records/live-view.ts'
-import { patiently } from '@ottla/insight/records/patiently.ts'
-import { pathOf, RecordFilter } from '@ottla/insight/records/record-filter.ts'
-import { Search, type SearchOptions } from '@ottla/insight/records/search.ts'
 import {
+  BEFORE_STABLE,
+  BEHIND_STABLE,
   cursorLengthMax,
   cursorOf,
   fromOf,
+  liveLines,
+  pathOf,
+  patiently,
   planFrom,
   planOf,
   planOfCursor,
+  RecordFilter,
+  Search,
+  type SearchOptions,
   type SearchPlan,
-} from '@ottla/insight/records/search-ranges.ts'
-import { BEFORE_STABLE, BEHIND_STABLE, stableOffsets, transactionOf } from '@ottla/insight/records/transactions.ts'
+  stableOffsets,
+  transactionOf,
+} from '@ottla/insight/records.ts'
 import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
 import { ApiFailure, orThrow } from './failures.ts'

@@ -10,13 +10,16 @@ import { createTopics, deleteRecords, listGroups } from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
-import { Schemas } from '@ottla/insight/formats/schemas.ts'
-import { liveLines } from '@ottla/insight/records/live-view.ts'
-import { type FilteredRecord, RecordFilter } from '@ottla/insight/records/record-filter.ts'
-import { RecordReader } from '@ottla/insight/records/record-reader.ts'
-import { Search } from '@ottla/insight/records/search.ts'
-import { planOf } from '@ottla/insight/records/search-ranges.ts'
-import type { ReadRecord } from '@ottla/insight/records/transactions.ts'
+import {
+  type FilteredRecord,
+  liveLines,
+  planOf,
+  type ReadRecord,
+  RecordFilter,
+  RecordReader,
+  Schemas,
+  Search,
+} from '@ottla/insight/records.ts'
 import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
 import type { RecordLine, RecordRow, SearchEnd } from '../../api.ts'
 import { TestConsole } from '../testing.ts'

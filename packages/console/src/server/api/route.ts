@@ -1,8 +1,8 @@
 /** What a route of the API is, and what its handler gets. */
 import type { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Client } from '@ottla/client/client.ts'
-import type { ClusterMemory } from '@ottla/insight/cluster-memory.ts'
-import type { RecordReader } from '@ottla/insight/records/record-reader.ts'
+import type { ClusterMemory } from '@ottla/insight/cluster.ts'
+import type { RecordReader } from '@ottla/insight/records.ts'
 import type { Traffic } from '../thread/messages.ts'
 import { ApiFailure } from './failures.ts'
 

@@ -10,10 +10,8 @@ import {
   incrementalAlterConfigs,
   type TopicDescription,
 } from '@ottla/client/admin.ts'
-import { allTopics } from '@ottla/insight/cluster/cluster-state.ts'
-import { storedParts } from '@ottla/insight/cluster/stored-parts.ts'
-import { partitionFigures, topicFigures } from '@ottla/insight/cluster/topic-stats.ts'
-import { groupsOfTopic } from '@ottla/insight/groups/groups-of-topic.ts'
+import { allTopics, partitionFigures, storedParts, topicFigures } from '@ottla/insight/cluster.ts'
+import { groupsOfTopic } from '@ottla/insight/groups.ts'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
 import { carryOutDeletion, oldestRecordMs, planDeletion } from '../old-records.ts'
 import { ApiFailure, orThrow } from './failures.ts'
