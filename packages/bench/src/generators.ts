@@ -6,15 +6,12 @@ import { assert } from '@ottla/base/assert.ts'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { installMissing } from '../../../interop/debian.ts'
 import { runCommand } from './child.ts'
-import { loadDirectory } from './paths.ts'
+import { type Built, loadDirectory } from './paths.ts'
 import { type ForeignRacer, installRacers } from './race/racers.ts'
 
 type Compiled = 'librdkafka' | 'transactions' | 'mixed' | 'raw-produce' | 'paced-produce' | 'latency' | 'drop-cache'
 
 export type Generator = Compiled | ForeignRacer
-
-/** The path of a generator's program, or of the directory with a client's packages, or the reason why there is none. */
-export type Built = { readonly path: string } | { readonly missing: string }
 
 export type Generators = { readonly [name in Generator]: Built }
 

@@ -5,11 +5,11 @@
 import { createTopics, deleteTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { runCommand } from './child.ts'
-import type { Contestant, LiveBroker } from './contestants/contestant.ts'
+import type { BenchPorts, Contestant, LiveBroker } from './contestants/contestant.ts'
 import type { Generators } from './generators.ts'
 import { type LoopDelay, type LoopReading, loopDelayBetween } from './loop-delay.ts'
 import { type ProcessSample, sampleProcess } from './process-sample.ts'
-import type { BenchPorts, Outcome, Row, RowRun, Sample } from './row.ts'
+import type { Outcome, Row, RowRun, Sample } from './row.ts'
 
 export interface MeasureOptions {
   readonly ports: BenchPorts

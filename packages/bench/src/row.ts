@@ -2,25 +2,10 @@
  * The types of the bench. A row is one workload with its figures, which runs against each contestant in turn. A group has
  * rows that belong together.
  */
-import type { BlockingDisk } from '@ottla/base/disk/disk.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import type { ContestantName, LiveBroker, StartOptions } from './contestants/contestant.ts'
+import type { BenchPorts, ContestantName, Durability, LiveBroker, StartOptions } from './contestants/contestant.ts'
 import type { Generator, Generators } from './generators.ts'
 import type { LatencyPoint } from './latency-histogram.ts'
 import type { LoopDelay } from './loop-delay.ts'
-
-export interface BenchPorts {
-  readonly clock: Clock
-  readonly timers: Timers
-  readonly disk: BlockingDisk
-}
-
-/**
- * What acks=all guarantees: `synced` means that the record is on the disk, `cached` that the operating system has it.
- * Settings of the row's topic make this equal for all contestants.
- */
-export type Durability = 'cached' | 'synced'
 
 /** The project's target for a figure, on the machine that the README names. */
 export type Target = { readonly atLeast: number } | { readonly atMost: number }

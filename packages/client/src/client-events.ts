@@ -7,10 +7,15 @@
  */
 import { channel } from 'node:diagnostics_channel'
 import type { FetchedBatch } from './consumer/fetched-batch.ts'
-import type { GroupPartition } from './consumer/group/membership.ts'
 
 /** Subscribers of this channel of `node:diagnostics_channel` get the events of all clients, each with its clientId. */
 const CHANNEL = channel('ottla:client')
+
+/** As in consumer/group/membership.ts, which depends on the client and so on this file. */
+interface GroupPartition {
+  readonly topic: string
+  readonly partition: number
+}
 
 /** What has happened, without the words for it. */
 export type ClientFacts =

@@ -243,7 +243,9 @@ export class BrokerConnection {
     const { logIn } = await import('./sasl.ts')
     // The session begins at the broker before the answer is here.
     const beganMs = this.#clock.monotonicMs()
-    this.#loginDueMs = beganMs + (await logIn(this, this.#sasl, { ...options, isLogin: true }))
+    const request: BrokerConnection['request'] = (api, value, own) =>
+      this.request(api, value, { ...options, ...own, isLogin: true })
+    this.#loginDueMs = beganMs + (await logIn({ address: this.address, request }, this.#sasl))
   }
 
   /** As Java's client: a connection without requests does not log in again. The broker also accepts it after the end. */

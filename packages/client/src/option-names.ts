@@ -3,22 +3,8 @@
  * has `linger` for `lingerMs`, or kafkajs's `fromBeginning`, would run with the default and learn nothing.
  */
 import { nearest } from '@ottla/base/nearest.ts'
-import type { ClientOptions } from './client.ts'
-import type { AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
-import type { FetchOptions } from './consumer/fetcher.ts'
-import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-consumer-options.ts'
-import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
-import type { KafkaOptions } from './kafka.ts'
-import type { ProducerOptions } from './producer/producer-options.ts'
-import type { AddOptions, QueueOptions } from './queue/queue.ts'
-import type { RetryDeadOptions } from './queue/retry-dead-jobs.ts'
-import type { WorkOptions } from './queue/worker.ts'
-import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
-import type { SslOptions } from './ssl.ts'
 
-type Names<T> = Readonly<Record<keyof T, true>>
-
-const CLIENT: Names<ClientOptions> = {
+const CLIENT = {
   bootstrap: true,
   clientId: true,
   waitForBrokersMs: true,
@@ -34,11 +20,11 @@ const CLIENT: Names<ClientOptions> = {
 }
 
 const { bootstrap: _byAnotherName, ...KAFKA_CLIENT } = CLIENT
-const KAFKA: Names<KafkaOptions> = { ...KAFKA_CLIENT, brokers: true }
+const KAFKA = { ...KAFKA_CLIENT, brokers: true }
 
-const SSL: Names<SslOptions> = { ca: true, cert: true, key: true, passphrase: true, checkHostName: true }
+const SSL = { ca: true, cert: true, key: true, passphrase: true, checkHostName: true }
 
-const SASL: Names<SaslOptions & SaslTokenOptions> = {
+const SASL = {
   mechanism: true,
   username: true,
   password: true,
@@ -47,7 +33,7 @@ const SASL: Names<SaslOptions & SaslTokenOptions> = {
   extensions: true,
 }
 
-const PRODUCER: Names<ProducerOptions> = {
+const PRODUCER = {
   acks: true,
   compression: true,
   compressionLevel: true,
@@ -66,7 +52,7 @@ const PRODUCER: Names<ProducerOptions> = {
   partitioner: true,
 }
 
-const FETCH: Names<FetchOptions> = {
+const FETCH = {
   isolation: true,
   rack: true,
   onOutOfRange: true,
@@ -81,13 +67,13 @@ const FETCH: Names<FetchOptions> = {
   onPartitionError: true,
 }
 
-const SHARE: Names<ShareConsumerOptions> = { group: true, topics: true, recordsMax: true }
-const SHARE_FOR_EACH: Names<ShareForEachOptions> = { signal: true, concurrency: true, backoffMs: true }
+const SHARE = { group: true, topics: true, recordsMax: true }
+const SHARE_FOR_EACH = { signal: true, concurrency: true, backoffMs: true }
 
-const ASSIGNED: Names<AssignedConsumerOptions> = { ...FETCH, assignments: true, addedPartitionsOf: true }
+const ASSIGNED = { ...FETCH, assignments: true, addedPartitionsOf: true }
 
 const { onOutOfRange: _ofAssignedConsumers, ...GROUP_FETCH } = FETCH
-const GROUP: Names<GroupConsumerOptions> = {
+const GROUP = {
   ...GROUP_FETCH,
   group: true,
   topics: true,
@@ -107,7 +93,7 @@ const GROUP: Names<GroupConsumerOptions> = {
   onLost: true,
 }
 
-const FOR_EACH: Names<ForEachOptions> = {
+const FOR_EACH = {
   signal: true,
   concurrency: true,
   attempts: true,
@@ -115,18 +101,19 @@ const FOR_EACH: Names<ForEachOptions> = {
   deadLetters: true,
 }
 
-const QUEUE: Names<QueueOptions<unknown, unknown>> = { value: true, partitions: true }
-const QUEUE_ADD: Names<AddOptions> = { delayMs: true, at: true, headers: true, transaction: true }
-const QUEUE_WORK: Names<WorkOptions> = {
+const QUEUE = { value: true, partitions: true }
+const QUEUE_ADD = { delayMs: true, at: true, headers: true, transaction: true }
+const QUEUE_WORK = {
   concurrency: true,
   attempts: true,
   backoff: true,
   timeoutMs: true,
   signal: true,
 }
-const QUEUE_RETRY_DEAD: Names<RetryDeadOptions> = { countMax: true, signal: true }
+const QUEUE_RETRY_DEAD = { countMax: true, signal: true }
 
-const NAMES = {
+/** The compiler checks in wrong-use.test.ts that these are the keys of the types of the options. */
+export const OPTION_NAMES = {
   Kafka: KAFKA,
   openClient: CLIENT,
   ssl: SSL,
@@ -175,17 +162,20 @@ const BEGINNING_LENGTH_MIN = 3
  * Except for `Kafka` and queues, a name that resembles none of the options is ignored: programs that are older than this check may pass an object
  * that has other fields, too.
  */
-export function checkOptions(of: keyof typeof NAMES, options: object): void {
-  const known = Object.keys(NAMES[of]).filter((name) => !INTERNAL.includes(name))
+export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
+  const known = Object.keys(OPTION_NAMES[of]).filter((name) => !INTERNAL.includes(name))
   const isStrict = of === 'Kafka' || of.startsWith('Queue')
   for (const name of Object.keys(options)) {
-    if (Object.hasOwn(NAMES[of], name)) continue
+    if (Object.hasOwn(OPTION_NAMES[of], name)) continue
     const advice = adviceFor(name, { of, known }) ?? (isStrict ? `its options are ${known.join(', ')}` : null)
     if (advice !== null) throw new TypeError(`${of} has no option "${name}": ${advice}`)
   }
 }
 
-function adviceFor(name: string, { of, known }: { of: keyof typeof NAMES; known: readonly string[] }): string | null {
+function adviceFor(
+  name: string,
+  { of, known }: { of: keyof typeof OPTION_NAMES; known: readonly string[] },
+): string | null {
   const plain = plainName(name)
   if (BROKERS.includes(plain) && of === 'Kafka') return "name the brokers with brokers: ['HOST:PORT', 'HOST:PORT']"
   if (BROKERS.includes(plain) && of === 'openClient') return "name the brokers with bootstrap: 'HOST:PORT,HOST:PORT'"

@@ -2,9 +2,9 @@
 import { systemRandom } from '@ottla/base/random.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorCode, errorName } from '@ottla/protocol/errors.ts'
 import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/protocol/sasl/scram.ts'
-import type { BrokerConnection, RequestOptions } from './connection.ts'
 import { AuthenticationError } from './errors.ts'
 
 export interface SaslOptions {
@@ -25,6 +25,12 @@ export interface SaslTokenOptions {
   readonly extensions?: Readonly<Record<string, string>>
 }
 
+/** The connection that authenticates. Its other requests wait for those that are sent here. */
+interface SaslChannel {
+  readonly address: string
+  request<A extends AnyApi>(api: A, value: RequestInputOf<A>, options?: { versionMin: number }): Promise<ResponseOf<A>>
+}
+
 const NONCE_BYTES = 18
 /** As Java's client, which logs in again after a random part of the session between these two. */
 const SESSION_SHARE = { least: 0.85, most: 0.95 }
@@ -36,17 +42,13 @@ type Ask = (token: string) => Promise<string>
  * Resolves with the time after which to log in again, in ms; infinite if the session does not end. Rejects with
  * AuthenticationError if the broker refuses the user.
  */
-export async function logIn(
-  connection: BrokerConnection,
-  sasl: SaslOptions | SaslTokenOptions,
-  options: RequestOptions,
-): Promise<number> {
+export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTokenOptions): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
   const { address } = connection
-  await agree(connection, mechanism, options)
+  await agree(connection, mechanism)
   let sessionMs = 0
   const ask: Ask = async (token) => {
-    const answer = await connection.request(SaslAuthenticate, { authBytes: Buffer.from(token) }, options)
+    const answer = await connection.request(SaslAuthenticate, { authBytes: Buffer.from(token) })
     sessionMs = answer.sessionLifetimeMs
     if (answer.errorCode === 0) return answer.authBytes.toString()
     const why = answer.errorMessage ?? errorName(answer.errorCode)
@@ -66,13 +68,9 @@ export async function logIn(
   return sessionMs > 0 ? sessionMs * (least + (most - least) * systemRandom.float()) : Number.POSITIVE_INFINITY
 }
 
-async function agree(connection: BrokerConnection, mechanism: string, options: RequestOptions): Promise<void> {
+async function agree(connection: SaslChannel, mechanism: string): Promise<void> {
   const { address } = connection
-  const { errorCode: code, mechanisms } = await connection.request(
-    SaslHandshake,
-    { mechanism },
-    { ...options, versionMin: 1 },
-  )
+  const { errorCode: code, mechanisms } = await connection.request(SaslHandshake, { mechanism }, { versionMin: 1 })
   // Brokers without SASL on this listener answer so: the user expects a login, so the address is wrong.
   if (code === errorCode('ILLEGAL_SASL_STATE')) {
     throw new AuthenticationError(`Cannot log in to ${address}: it listens without SASL there`)

@@ -6,15 +6,24 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { alterGroupOffsets, createTopics, deleteTopics, listGroups, listOffsets } from './admin.ts'
 import { type ClientOptions, openClient } from './client.ts'
+import type { AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { AssignedConsumer } from './consumer/assigned-consumer.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
-import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
+import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-consumer-options.ts'
+import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
 import { fakeCluster, metadataAnswer, settled } from './fake-broker.ts'
+import type { KafkaOptions } from './kafka.ts'
 import { Kafka } from './kafka.ts'
-import { checkOptions } from './option-names.ts'
+import { checkOptions, OPTION_NAMES } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
+import type { ProducerOptions } from './producer/producer-options.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
+import type { AddOptions, QueueOptions } from './queue/queue.ts'
+import type { RetryDeadOptions } from './queue/retry-dead-jobs.ts'
+import type { WorkOptions } from './queue/worker.ts'
+import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+import type { SslOptions } from './ssl.ts'
 
 test('a client that is told its brokers by another name does not connect to this machine', async () => {
   for (const name of ['brokers', 'bootstrapServers', 'bootstrap.servers']) {
@@ -64,6 +73,29 @@ test('an option that does not exist is refused with the option that was probably
   const reading = AssignedConsumer.open(client, { assignment: [] } as never)
   await assert.rejects(reading, /AssignedConsumer.open has no option "assignment": did you mean "assignments"/)
 })
+
+interface OptionTypes {
+  Kafka: KafkaOptions
+  openClient: ClientOptions
+  ssl: SslOptions
+  sasl: Omit<SaslOptions, 'mechanism'> & SaslTokenOptions
+  Producer: ProducerOptions
+  'AssignedConsumer.open': AssignedConsumerOptions
+  'GroupConsumer.join': GroupConsumerOptions
+  forEach: ForEachOptions
+  'ShareConsumer.join': ShareConsumerOptions
+  'ShareConsumer.forEach': ShareForEachOptions
+  Queue: QueueOptions<unknown, unknown>
+  'Queue.add': AddOptions
+  'Queue.work': WorkOptions
+  'Queue.retryDead': RetryDeadOptions
+}
+
+type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], boolean> }
+
+// The first line does not compile if an option is missing in `OPTION_NAMES`, the second if a name there is no option.
+OPTION_NAMES satisfies NamesOfTypes
+OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 
 test('an object that older programs pass may have other fields, and one for Kafka may not', async () => {
   const { open } = await fakeCluster()

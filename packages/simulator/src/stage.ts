@@ -1,6 +1,5 @@
 /** What the loads of a run share: the cluster, its clients, and the functions through which workloads observe and control it. */
 import type { Client } from '@ottla/client/client.ts'
-import type { Cast } from './cast.ts'
 import { savedRecords } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { committedLog } from './final-checks.ts'
@@ -11,7 +10,8 @@ import type { Place } from './workloads/workload.ts'
 
 export interface StageParts {
   readonly trial: Trial
-  readonly cast: Cast
+  /** The choices of the run that loads depend on: see cast.ts. */
+  readonly cast: { readonly loads: ReadonlySet<string>; readonly losesDisks: boolean }
   readonly cluster: SimulatedCluster
   readonly rest: Rest
   readonly traffic: ProduceAndRead

@@ -6,9 +6,16 @@ import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Notifier } from '../notifier.ts'
 import { ConnectionStream } from './connection-stream.ts'
-import type { HttpAnswer } from './http-server.ts'
 import type { BodyTime } from './http-server-body.ts'
 import { carrierOf, takenBytesOf } from './onread-socket.ts'
+
+export interface HttpAnswer {
+  readonly status: number
+  readonly contentType: string
+  readonly headers?: Readonly<Record<string, string>>
+  /** The next part of a stream is requested when the client has taken the last one. If the client leaves, the stream is ended. */
+  readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
+}
 
 /** In this time a client has to take so much, or all that is left. */
 export const STANDSTILL_MS = 60_000

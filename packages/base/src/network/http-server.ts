@@ -8,7 +8,7 @@ import { deferred } from '../deferred.ts'
 import { FreeDescriptors } from './free-descriptors.ts'
 import { HttpClients } from './http-clients.ts'
 import { RequestTurns } from './http-request-turns.ts'
-import { AnswerSender } from './http-server-answer.ts'
+import { AnswerSender, type HttpAnswer } from './http-server-answer.ts'
 import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.ts'
 import { listenAddress } from './listen-address.ts'
 import { NetworkError } from './network.ts'
@@ -34,13 +34,7 @@ export interface HttpRequest {
   body(bytesMax: number): Promise<Buffer | null>
 }
 
-export interface HttpAnswer {
-  readonly status: number
-  readonly contentType: string
-  readonly headers?: Readonly<Record<string, string>>
-  /** The next part of a stream is requested when the client has taken the last one. If the client leaves, the stream is ended. */
-  readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
-}
+export type { HttpAnswer }
 
 export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
 

@@ -6,8 +6,7 @@
 import { createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import type { BenchPorts } from '../row.ts'
-import type { Contestant, ContestantName, LiveBroker } from './contestant.ts'
+import type { BenchPorts, Contestant, ContestantName, LiveBroker } from './contestant.ts'
 
 export interface ArenaOptions {
   readonly ports: BenchPorts

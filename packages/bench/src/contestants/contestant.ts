@@ -2,11 +2,26 @@
  * The types for measured brokers. A contestant is a kind of broker as its users run it, with the settings that make its
  * topics equally durable. A live broker is one process of it. Rows talk to all of them in Kafka's protocol.
  */
+
+import type { BlockingDisk } from '@ottla/base/disk/disk.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Timers } from '@ottla/base/time/timers.ts'
 import type { LoopReading } from '../loop-delay.ts'
-import type { BenchPorts, Durability } from '../row.ts'
 
 /** `earlier`: another version of Ottla. */
 export type ContestantName = 'ottla' | 'earlier' | 'kafka'
+
+export interface BenchPorts {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly disk: BlockingDisk
+}
+
+/**
+ * What acks=all guarantees: `synced` means that the record is on the disk, `cached` that the operating system has it.
+ * Settings of the row's topic make this equal for all contestants.
+ */
+export type Durability = 'cached' | 'synced'
 
 export interface Contestant {
   readonly name: ContestantName

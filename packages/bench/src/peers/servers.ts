@@ -9,8 +9,8 @@ import { createTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { freePorts } from '../../../../interop/etcd/etcd-process.ts'
 import { CommandError, runCommand } from '../child.ts'
+import type { BenchPorts, Durability } from '../contestants/contestant.ts'
 import { OTTLA, startOttla } from '../contestants/ottla.ts'
-import type { BenchPorts, Durability } from '../row.ts'
 
 export type SystemName = 'ottla' | 'nats' | 'redis' | 'rabbitmq'
 

@@ -6,7 +6,7 @@ import { homedir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { runCommand } from '../child.ts'
-import type { Built } from '../generators.ts'
+import type { Built } from '../paths.ts'
 
 export type Racer = 'ottla' | 'kafkajs' | 'platformatic' | 'kafka-ts' | 'confluent'
 

@@ -1,8 +1,9 @@
 /** Rows for Ottla's client: the throughput of a TypeScript program, with the broker and the client on one core each. */
 import { NODE26 } from '../../../../interop/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
+import type { Durability } from '../contestants/contestant.ts'
 import { sourceFile } from '../paths.ts'
-import type { Durability, Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Group, Outcome, Row, RowRun } from '../row.ts'
 
 interface ClientLoad {
   readonly acks: '1' | 'all'

@@ -3,8 +3,9 @@
  * was due to be sent to its acknowledgement, at a steady rate. The other measures the throughput at full speed.
  */
 import { numberOf } from '../child.ts'
+import type { Durability } from '../contestants/contestant.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
-import type { Durability, Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Group, Outcome, Row, RowRun } from '../row.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, runRaw } from './raw-load.ts'
 
 const CONNECTIONS = 1000

@@ -7,10 +7,11 @@
  * answer takes. So the project's targets are measured with busy waiting, and only for Ottla.
  */
 import { numberOf, runGenerator } from '../child.ts'
+import type { Durability } from '../contestants/contestant.ts'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from '../frames.ts'
 import { programOf } from '../generators.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
-import type { Durability, Figure, Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Figure, Group, Outcome, Row, RowRun } from '../row.ts'
 
 const RATE = 1000
 const VALUE_BYTES = 1024

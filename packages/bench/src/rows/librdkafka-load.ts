@@ -1,7 +1,8 @@
 /** Runs the load generator with librdkafka, and turns its output into an outcome. */
 import { CommandError, numberOf, runGenerator } from '../child.ts'
+import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'
-import type { Durability, Outcome, RowRun } from '../row.ts'
+import type { Outcome, RowRun } from '../row.ts'
 
 export interface Size {
   readonly name: string

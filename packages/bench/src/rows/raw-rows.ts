@@ -1,5 +1,7 @@
 /** Rows with prebuilt Produce requests: the throughput of the broker if the client costs almost nothing. */
-import type { Durability, Group, Row, Target } from '../row.ts'
+
+import type { Durability } from '../contestants/contestant.ts'
+import type { Group, Row, Target } from '../row.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts'
 
 interface Traits {

@@ -5,10 +5,11 @@
  */
 import { NODE26 } from '../../../../interop/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
+import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
 import { sourceFile } from '../paths.ts'
-import type { Durability, Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Group, Outcome, Row, RowRun } from '../row.ts'
 
 interface Load {
   readonly messages: number

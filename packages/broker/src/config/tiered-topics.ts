@@ -1,14 +1,23 @@
 /** The rules for the settings of tiered storage of one topic: those of Kafka (KIP-405, KIP-950, KIP-1241), and the attachment of objects. Pure. */
 import type { BrokerConfig } from './broker-config.ts'
-import type { TopicConfig } from './topic-config.ts'
 
 type Values = ReadonlyMap<string, string>
+
+/** The effective settings of a topic: see topic-config.ts. */
+interface TopicSettings {
+  text(name: string): string | null
+  number(name: string): number
+  boolean(name: string): boolean
+  readonly compacted: boolean
+  readonly localRetentionMs: number
+  readonly localRetentionBytes: number
+}
 
 const ENABLE = 'remote.storage.enable'
 const DISKLESS = 'diskless.enable'
 
 /** The first broken rule, as a sentence; null if there is none. */
-export function tieredProblem(topic: TopicConfig, broker: BrokerConfig): string | null {
+export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): string | null {
   // As in Kafka, nothing is checked before a topic has the setting.
   if (!topic.boolean(ENABLE)) {
     return topic.boolean(DISKLESS) ? `${DISKLESS}=true needs ${ENABLE}=true: old records go to tiered storage` : null
@@ -24,7 +33,7 @@ export function tieredProblem(topic: TopicConfig, broker: BrokerConfig): string 
 }
 
 /** The local limit is at most that of both tiers. */
-function limitProblem(topic: TopicConfig, unit: 'bytes' | 'ms'): string | null {
+function limitProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const [name, totalName] = [`local.retention.${unit}`, `retention.${unit}`]
   const [own, total] = [topic.number(name), topic.number(totalName)]
   if (total < 0 || own === -2) return lagProblem(topic, unit)
@@ -35,14 +44,14 @@ function limitProblem(topic: TopicConfig, unit: 'bytes' | 'ms'): string | null {
 }
 
 /** A segment is copied before its local limit is reached. */
-function lagProblem(topic: TopicConfig, unit: 'bytes' | 'ms'): string | null {
+function lagProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const lag = topic.number(`remote.copy.lag.${unit}`)
   const limit = unit === 'ms' ? topic.localRetentionMs : topic.localRetentionBytes
   if (limit < 0 || lag <= limit) return null
   return `Invalid value ${lag} for configuration remote.copy.lag.${unit}: Value must not be more than the local retention, which is ${limit}`
 }
 
-function copyProblem(topic: TopicConfig): string | null {
+function copyProblem(topic: TopicSettings): string | null {
   if (!topic.boolean('remote.log.copy.disable')) return null
   if (topic.boolean(DISKLESS)) return `remote.log.copy.disable=true is not possible with ${DISKLESS}=true`
   for (const unit of ['bytes', 'ms']) {
@@ -54,7 +63,7 @@ function copyProblem(topic: TopicConfig): string | null {
 }
 
 /** Why these values may not follow those from before; null if they may. */
-export function tieringChangeProblem(before: TopicConfig, after: TopicConfig): string | null {
+export function tieringChangeProblem(before: TopicSettings, after: TopicSettings): string | null {
   const ends = before.boolean(ENABLE) && !after.boolean(ENABLE)
   if (!ends || after.boolean('remote.log.delete.on.disable')) return null
   return 'It is invalid to disable remote storage without deleting remote data. If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.'

@@ -8,11 +8,10 @@ import type { Client } from '../client.ts'
 import { DisposedError } from '../errors.ts'
 import { type Isolation, listOffsets, type OffsetSpec } from '../offsets.ts'
 import { checkOptions } from '../option-names.ts'
-import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
+import type { ConsumerRecord, FetchedBatch, SingleRecords } from './fetched-batch.ts'
 import { Fetcher, type FetchOptions } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 import { RecordIterator, type RecordSource } from './record-iterator.ts'
-import type { SingleRecords } from './single-records.ts'
 
 export interface Assignment {
   readonly topic: string

@@ -22,7 +22,7 @@ function batch(partition = 0, offset = 0, valueBytes = 5): FetchedBatch {
 }
 
 function push(buffer: FetchBuffer, batches: readonly FetchedBatch[]): void {
-  for (const one of batches) buffer.push(one.position!, [one])
+  for (const one of batches) buffer.push(POSITIONS[one.partition]!, [one])
 }
 
 const nameOf = (one: FetchedBatch | undefined) => one && `${one.partition}:${one.header.baseOffset}`

@@ -4,7 +4,7 @@
  * work on several partitions at the same time, and gets the batches of each partition in order.
  */
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { FetchedBatch } from './fetched-batch.ts'
+import type { FetchedBatch, ReaderPosition } from './fetched-batch.ts'
 import type { PartitionPosition } from './partition-position.ts'
 
 /** The empty slots at the front of a queue are removed when there are this many. */
@@ -13,7 +13,7 @@ const EMPTY_SLOTS_MAX = 1024
 const JOINED_BYTES_MAX = 1024 * 1024
 
 export class FetchBuffer {
-  readonly #queues = new Map<PartitionPosition, PartitionQueue>()
+  readonly #queues = new Map<ReaderPosition, PartitionQueue>()
   /** The queues from which the reader can take a batch, the next one first. */
   #ready: PartitionQueue[] = []
   #bytes = 0
@@ -87,7 +87,7 @@ export class FetchBuffer {
   }
 
   /** The reader has processed the batch that it took from this partition, or has put it back. */
-  release(position: PartitionPosition): void {
+  release(position: ReaderPosition): void {
     const queue = this.#queues.get(position)
     if (queue === undefined) return
     queue.isTaken = false
@@ -109,7 +109,8 @@ export class FetchBuffer {
 
   /** Drops the batches of paused partitions, except those that were put back. They are fetched again after `resume`. */
   dropPaused(): void {
-    for (const [position, queue] of this.#queues) {
+    for (const queue of this.#queues.values()) {
+      const { position } = queue
       if (!position.isPaused || position.isFetching || queue.isTaken) continue
       const dropped = queue.dropNew()
       if (dropped[0] === undefined) continue

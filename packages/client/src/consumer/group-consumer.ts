@@ -21,10 +21,9 @@ import type { GroupPartition } from './group/membership.ts'
 import { checkOffsets, type NewOffset } from './group/offset-requests.ts'
 import type { OwnedPartition } from './group/owned-partition.ts'
 import { PartitionsAtStart } from './group/partitions-at-start.ts'
-import type { PendingCommit } from './group/pending-commit.ts'
+import type { PendingCommit, SendOffsets } from './group/pending-commit.ts'
 import { untilAssigned } from './group/readiness.ts'
 import { Retries } from './group/retries.ts'
-import type { SendOffsets } from './group/transaction-offsets.ts'
 import { Workers } from './group/workers.ts'
 import {
   type ForEachOptions,

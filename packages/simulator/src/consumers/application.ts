@@ -1,30 +1,12 @@
-/** An application of the scenario `consumers`: it joins the group, reads, and starts over when it has left or was fenced. */
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import type { Trial } from '../search/trial.ts'
-import { type ConsumerSetup, PARTITIONS } from './consumer-setup.ts'
-import type { Ledger } from './ledger.ts'
+import { PARTITIONS } from './consumer-setup.ts'
+import type { ApplicationOptions } from './handler.ts'
 import { Member } from './member.ts'
 
 const BROKER = 'broker-1'
 const RESTART_MS = 100
-
-export interface ApplicationOptions {
-  readonly trial: Trial
-  readonly setup: ConsumerSetup
-  readonly ledger: Ledger
-  readonly time: FakeTime
-  readonly network: MemoryNetwork
-  readonly random: Random
-  readonly host: string
-  readonly client: Client
-  /** Aborts when the faults end. */
-  readonly calm: AbortSignal
-}
 
 export class Application {
   readonly #options: ApplicationOptions

@@ -1,16 +1,47 @@
 /** The handler of a member: it checks each delivery against the ledger, then works, commits, or fails. */
+
+import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
+import type { Random } from '@ottla/base/random.ts'
+import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+import type { Client } from '@ottla/client/client.ts'
 import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
 import type { DeadLetterOptions } from '@ottla/client/consumer/group/dead-letters.ts'
 import type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
+import type { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
-import type { ApplicationOptions } from './application.ts'
-import { OUTPUT, PARTITIONS } from './consumer-setup.ts'
-import { nameOf, type Pass } from './ledger.ts'
-import type { Member } from './member.ts'
+import type { Trial } from '../search/trial.ts'
+import { type ConsumerSetup, OUTPUT, PARTITIONS } from './consumer-setup.ts'
+import { type Ledger, nameOf, type Pass } from './ledger.ts'
 
 const TICK_MS = 40
 const WORK_MS_MAX = 400
 const PRODUCER_OPTIONS = { transactionTimeoutMs: 10_000, deliveryTimeoutMs: 3000, requestTimeoutMs: 1000 }
+
+/** What an application, its member and the handler share. */
+export interface ApplicationOptions {
+  readonly trial: Trial
+  readonly setup: ConsumerSetup
+  readonly ledger: Ledger
+  readonly time: FakeTime
+  readonly network: MemoryNetwork
+  readonly random: Random
+  readonly host: string
+  readonly client: Client
+  /** Aborts when the faults end. */
+  readonly calm: AbortSignal
+}
+
+/** The member, as its handler uses it: see member.ts. */
+interface Member {
+  readonly consumer: GroupConsumer
+  readonly passes: Map<number, Pass>
+  readonly isKeyed: boolean
+  readonly isStopping: boolean
+  strikes(oneIn: number): boolean
+  act(): Promise<void> | undefined
+  actRegularly(): Promise<void>
+  retryBySeek(partition: number): Promise<void>
+}
 
 /** The only error for which a record is to blame. */
 class BadRecordError extends Error {}

@@ -4,8 +4,8 @@ import type { HandlerContext } from '@ottla/client/consumer/group/handler-call.t
 import type { GroupPartition } from '@ottla/client/consumer/group/membership.ts'
 import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
 import { DisposedError, ProducerFencedError } from '@ottla/client/errors.ts'
-import type { ApplicationOptions } from './application.ts'
 import { GROUP, INPUT, PARTITIONS } from './consumer-setup.ts'
+import type { ApplicationOptions } from './handler.ts'
 import { Handler } from './handler.ts'
 import { Pass } from './ledger.ts'
 

@@ -9,22 +9,7 @@ import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
-
-export interface Edit {
-  /** Below packages/. */
-  readonly file: string
-  readonly from: string
-  readonly to: string
-}
-
-export interface PlantedBug {
-  readonly name: string
-  /** What the broker does wrong, in a sentence. */
-  readonly what: string
-  readonly edits: readonly Edit[]
-  /** The scenario of its area, or a file with model or property tests. */
-  readonly focus: string
-}
+import type { Edit, PlantedBug } from './plant.ts'
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
 const REPLICAS = 'broker/src/partition/leader/leader-term.ts'

@@ -1,5 +1,5 @@
 /** Bugs of the client's group consumer, as edits of the source text (bugs.ts). Pure data. */
-import type { PlantedBug } from './bugs.ts'
+import type { PlantedBug } from './plant.ts'
 
 const GROUP = 'client/src/consumer/group'
 const focus = 'consumers'

@@ -1,5 +1,5 @@
 /** Planted bugs of diskless topics. See bugs.ts. */
-import type { Edit, PlantedBug } from './bugs.ts'
+import type { Edit, PlantedBug } from './plant.ts'
 
 const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
 

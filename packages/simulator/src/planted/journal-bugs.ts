@@ -1,5 +1,5 @@
 /** Planted bugs of the journal and of log recovery. See bugs.ts. */
-import type { PlantedBug } from './bugs.ts'
+import type { PlantedBug } from './plant.ts'
 
 const JOURNAL = 'broker/src/log/journal/journal.ts'
 const LOG_WRITER = 'broker/src/log/log-writer.ts'

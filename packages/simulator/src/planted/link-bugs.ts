@@ -1,5 +1,5 @@
 /** Planted bugs of links to other clusters. See bugs.ts. */
-import type { PlantedBug } from './bugs.ts'
+import type { PlantedBug } from './plant.ts'
 
 const PROMOTION = 'packages/cli/src/link-promotion.test.ts'
 

@@ -5,10 +5,25 @@
  */
 import { registerHooks } from 'node:module'
 import { assert } from '@ottla/base/assert.ts'
-import type { PlantedBug } from './bugs.ts'
 
 /** Of packages/. */
 const ROOT = new URL('../../../', import.meta.url).href
+
+export interface Edit {
+  /** Below packages/. */
+  readonly file: string
+  readonly from: string
+  readonly to: string
+}
+
+export interface PlantedBug {
+  readonly name: string
+  /** What the broker does wrong, in a sentence. */
+  readonly what: string
+  readonly edits: readonly Edit[]
+  /** The scenario of its area, or a file with model or property tests. */
+  readonly focus: string
+}
 
 export interface Planting {
   /** The files that were loaded with their edits. */

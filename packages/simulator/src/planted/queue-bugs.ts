@@ -1,5 +1,5 @@
 /** Planted bugs of share groups as job queues. See bugs.ts. */
-import type { PlantedBug } from './bugs.ts'
+import type { PlantedBug } from './plant.ts'
 
 export const QUEUE_BUGS: readonly PlantedBug[] = [
   {

@@ -1,5 +1,5 @@
 /** Planted bugs of tiered storage. See bugs.ts. */
-import type { Edit, PlantedBug } from './bugs.ts'
+import type { Edit, PlantedBug } from './plant.ts'
 
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
 const REPAIR = 'broker/src/partition/remote/manifest-repair.ts'

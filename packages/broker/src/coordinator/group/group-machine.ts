@@ -80,7 +80,7 @@ import type { Initialization } from './share/share-group-context.ts'
 import type { ShareHeartbeatCall } from './share/share-heartbeat.ts'
 import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
-import type { StreamsHeartbeatCall } from './streams/streams-heartbeat.ts'
+import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'
 
 /** For the metrics. */
 export interface GroupProgress {

@@ -8,7 +8,7 @@ import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
-import type { Delivery } from './delivery.ts'
+import { Delivery } from './delivery.ts'
 import type { HandlerCall } from './handler-call.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
@@ -155,7 +155,7 @@ export class Deliveries {
     }
     // A batch that is retried stays the same, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
-    const delivery = owned.begin(isAlone ? batch : this.#fetcher.join(batch, recordsMax))
+    const delivery = Delivery.begin(owned, isAlone ? batch : this.#fetcher.join(batch, recordsMax))
     if (delivery === null) this.#fetcher.release(batch)
     else {
       this.#left = null

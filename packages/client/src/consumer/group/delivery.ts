@@ -1,7 +1,6 @@
 /** Owns the records of one leased batch while the application works on them. What counts as processed is up to partition-progress.ts. */
 import { Notifier } from '@ottla/base/notifier.ts'
-import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
-import type { SingleRecords } from '../single-records.ts'
+import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { Lease, PartitionProgress } from './partition-progress.ts'
 import { Work } from './processing-timeout.ts'
@@ -28,7 +27,17 @@ export class Delivery extends Work {
   /** The rest of the batch comes again after this time, in ms. */
   pauseMs = 0
 
-  constructor(owned: OwnedPartition, { lease, batch }: { lease: Lease; batch: FetchedBatch }) {
+  /** Returns null if the batch has nothing to deliver. */
+  static begin(owned: OwnedPartition, batch: FetchedBatch): Delivery | null {
+    const lease = batch.topicId === owned.position?.topicId ? owned.progress.begin(batch) : null
+    if (lease === null) return null
+    const due = lease.fromOffset === batch.fromOffset ? batch : batch.startingAt(lease.fromOffset)
+    const delivery = new Delivery(owned, { lease, batch: due })
+    owned.hold(delivery)
+    return delivery
+  }
+
+  private constructor(owned: OwnedPartition, { lease, batch }: { lease: Lease; batch: FetchedBatch }) {
     super()
     this.owned = owned
     this.progress = owned.progress

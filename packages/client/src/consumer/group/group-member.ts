@@ -26,10 +26,11 @@ import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
+import type { SendOffsets } from './pending-commit.ts'
 import { type CommitKind, PendingCommit } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
 import { RebalanceCallbacks } from './rebalance-callbacks.ts'
-import { lostError, type SendOffsets, TransactionOffsets } from './transaction-offsets.ts'
+import { lostError, TransactionOffsets } from './transaction-offsets.ts'
 
 const SESSION_TIMEOUT_MS = 45_000
 const HEARTBEAT_INTERVAL_MS_MAX = 3_000

@@ -5,8 +5,7 @@
 import { UsageError } from '../../errors.ts'
 import type { Delivery } from './delivery.ts'
 import type { NewOffset } from './offset-requests.ts'
-import type { PendingCommit } from './pending-commit.ts'
-import type { OffsetSource, SendOffsets } from './transaction-offsets.ts'
+import type { OffsetSource, PendingCommit, SendOffsets } from './pending-commit.ts'
 
 /**
  * The second argument of a handler of `forEach` and `forEachBatch`. It belongs to this one call. `transaction.sendOffsets(context)` commits

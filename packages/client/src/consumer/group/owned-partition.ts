@@ -4,14 +4,17 @@
  */
 import { Notifier } from '@ottla/base/notifier.ts'
 import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
 import { PartitionPosition } from '../partition-position.ts'
-import { Delivery } from './delivery.ts'
 import type { StoredOffset } from './group-offset.ts'
 import type { GroupPartition } from './membership.ts'
 import type { CommittedOffset, NewOffset } from './offset-requests.ts'
 import { PartitionProgress } from './partition-progress.ts'
+
+/** The delivery in progress: see delivery.ts. */
+interface Holder {
+  abort(reason: string): void
+}
 
 export class OwnedPartition implements GroupPartition {
   readonly topic: string
@@ -24,7 +27,7 @@ export class OwnedPartition implements GroupPartition {
   readonly #fetcher: Fetcher
   /** The topic id of the progress. */
   #topicId: string = ZERO_UUID
-  #delivery: Delivery | null = null
+  #delivery: Holder | null = null
   readonly #released = new Notifier()
   #backoff: AbortController | null = null
   #isRevoked = false
@@ -58,13 +61,9 @@ export class OwnedPartition implements GroupPartition {
     return this.position
   }
 
-  /** Returns null if the batch has nothing to deliver. */
-  begin(batch: FetchedBatch): Delivery | null {
-    const lease = batch.topicId === this.position?.topicId ? this.progress.begin(batch) : null
-    if (lease === null) return null
-    const due = lease.fromOffset === batch.fromOffset ? batch : batch.startingAt(lease.fromOffset)
-    this.#delivery = new Delivery(this, { lease, batch: due })
-    return this.#delivery
+  /** A delivery has begun. */
+  hold(delivery: Holder): void {
+    this.#delivery = delivery
   }
 
   /** The delivery has ended. */

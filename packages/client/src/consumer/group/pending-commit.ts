@@ -2,12 +2,26 @@
  * Owns a commit from the moment its offsets are chosen until its outcome is known. The outcome applies to the partitions as they were then:
  * not to one that was revoked and assigned again, and not to the position after a seek.
  */
-import type { NewOffset } from './offset-requests.ts'
+import type { GroupOffsets, NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 
 /** `processed`: the member's own progress. `given`: offsets that the application declares processed, as those of a transaction are. */
 export type CommitKind = 'processed' | 'given' | 'transaction'
+
+/** A call of `transaction.sendOffsets`. */
+export interface SendOffsets {
+  /** Adds the offsets to the transaction. */
+  readonly send: (group: GroupOffsets) => Promise<void>
+  /** The application's own choice. */
+  readonly given: readonly NewOffset[] | undefined
+}
+
+/** A consumer, or the context of a handler. */
+export interface OffsetSource {
+  /** Resolves when the offsets are in the transaction, which then reports its outcome. */
+  commitInTransaction(sending: SendOffsets): Promise<PendingCommit>
+}
 
 export class PendingCommit {
   readonly #kind: CommitKind

@@ -11,26 +11,12 @@ import type { Deliveries } from './deliveries.ts'
 import type { HandlerCall } from './handler-call.ts'
 import { type GroupPartition, groupError, type MemberIdentity } from './membership.ts'
 import type { OffsetCommits } from './offset-commits.ts'
-import type { GroupOffsets, NewOffset } from './offset-requests.ts'
+import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
-import { PendingCommit } from './pending-commit.ts'
+import { PendingCommit, type SendOffsets } from './pending-commit.ts'
 
 /** Attempts to commit offsets that the group refuses because of the member's generation, or of a deleted topic. */
 const STALE_COMMITS_MAX = 5
-
-/** A call of `transaction.sendOffsets`. */
-export interface SendOffsets {
-  /** Adds the offsets to the transaction. */
-  readonly send: (group: GroupOffsets) => Promise<void>
-  /** The application's own choice. */
-  readonly given: readonly NewOffset[] | undefined
-}
-
-/** A consumer, or the context of a handler. */
-export interface OffsetSource {
-  /** Resolves when the offsets are in the transaction, which then reports its outcome. */
-  commitInTransaction(sending: SendOffsets): Promise<PendingCommit>
-}
 
 export interface TransactionOffsetsOptions {
   readonly client: Client

@@ -10,7 +10,7 @@ import {
   nextBatchAt,
 } from '@ottla/protocol/records/batch.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
-import { SingleRecords } from '../single-records.ts'
+import { SingleRecords } from '../fetched-batch.ts'
 import type { SharedPartition } from './share-membership.ts'
 
 type FetchedPartition = ResponseOf<typeof ShareFetch>['responses'][number]['partitions'][number]

@@ -1,11 +1,9 @@
 /**
- * The assignors that a group can use, and their interface: the input is the subscriptions and the last assignment of all members, the
- * result the new assignment. Pure.
+ * The interface of the assignors of consumer groups: the input is the subscriptions and the last assignment of all members, the result
+ * the new assignment.
  */
 import type { Uuid } from '../../../metadata/image/metadata-image.ts'
-import { assignRanges } from './range.ts'
 import type { TopicPartitions } from './topic-partitions.ts'
-import { assignUniformly } from './uniform.ts'
 
 export interface SubscribedMember {
   readonly instanceId: string | null
@@ -29,13 +27,3 @@ export interface AssignorInput {
  * member.
  */
 export type Assignor = (input: AssignorInput) => Map<string, TopicPartitions>
-
-/** By their names in `group.consumer.assignors`. */
-const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
-  ['uniform', assignUniformly],
-  ['range', assignRanges],
-])
-
-export function assignorNamed(name: string): Assignor | undefined {
-  return ASSIGNORS.get(name)
-}

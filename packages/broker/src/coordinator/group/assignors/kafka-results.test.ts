@@ -1,7 +1,8 @@
 /** What Apache Kafka's assignors make of small groups: `range` to the partition, `uniform` in balance and moves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assignorNamed, type SubscribedMember } from './assignors.ts'
+import { assignorNamed } from '../consumer/target-assignment.ts'
+import type { SubscribedMember } from './assignors.ts'
 import { addTo, countOf, has, type TopicPartitions } from './topic-partitions.ts'
 
 /** Topics are letters: `a01 b2` are partitions 0 and 1 of a, and 2 of b. */

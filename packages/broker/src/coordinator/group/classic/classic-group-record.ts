@@ -5,7 +5,7 @@
 import { assert } from '@ottla/base/assert.ts'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type GroupRecordValue, groupRecord } from '../group-records.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, Members, type MemberTerms, metadataFor, newMember } from './classic-members.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
@@ -16,7 +16,7 @@ export interface Membership {
   assignmentOf(member: ClassicMember): Buffer
 }
 
-export function groupMetadataRecord(group: ClassicGroup, membership: Membership): CoordinatorRecord {
+export function groupMetadataRecord(group: ClassicGroupState, membership: Membership): CoordinatorRecord {
   const rows = Array.from(membership.members, (member) => memberRow(member, group.protocol, membership))
   return groupRecord(
     'groupMetadata',
@@ -33,18 +33,18 @@ export function groupMetadataRecord(group: ClassicGroup, membership: Membership)
 }
 
 /** The record of a group that a join has just created. It has no members, because no generation is complete yet. */
-export function newGroupRecord({ groupId, phaseSinceMs }: ClassicGroup): CoordinatorRecord {
+export function newGroupRecord({ groupId, phaseSinceMs }: ClassicGroupState): CoordinatorRecord {
   const value = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
   return groupRecord('groupMetadata', { group: groupId }, { ...value, currentStateTimestamp: phaseSinceMs })
 }
 
 /** The record of a group whose last member has left. */
-export function emptyGroupRecord(group: ClassicGroup): CoordinatorRecord {
+export function emptyGroupRecord(group: ClassicGroupState): CoordinatorRecord {
   return groupMetadataRecord(group, { members: [], leaderId: null, assignmentOf: ({ assignment }) => assignment })
 }
 
 /** Replaces the whole state of the group. No request may wait in it. */
-export function loadGroupMetadata(group: ClassicGroup, value: GroupRecordValue<'groupMetadata'>): void {
+export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordValue<'groupMetadata'>): void {
   assert(group.members.waitingCount === 0, `No member waits in group "${group.groupId}" while it is loaded`)
   group.members = new Members()
   group.leaderId = null
@@ -65,7 +65,7 @@ export function loadGroupMetadata(group: ClassicGroup, value: GroupRecordValue<'
  * The group's tombstone is in the log. Timers of this group must do nothing from now on, because another group may use
  * its id.
  */
-export function endGroup(group: ClassicGroup): void {
+export function endGroup(group: ClassicGroupState): void {
   group.members = new Members()
   group.leaderId = null
   group.moveTo('Dead', group.phaseSinceMs)

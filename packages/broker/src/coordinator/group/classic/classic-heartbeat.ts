@@ -2,12 +2,12 @@
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Step } from '../../runtime/state-machine.ts'
 import type { CommitCheck, CommitRequest } from '../group.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import type { HeartbeatCall } from './classic-replies.ts'
 import { buildStep, type ClassicContext } from './classic-step.ts'
 import { expiryTimer, startSession } from './rebalance.ts'
 
-export function heartbeat(group: ClassicGroup, { request, ticket }: HeartbeatCall, nowMs: number): Step {
+export function heartbeat(group: ClassicGroupState, { request, ticket }: HeartbeatCall, nowMs: number): Step {
   return buildStep(group, nowMs, (context) => {
     context.step.answer(ticket, { errorCode: errorCode(renewSession(context, request)) })
   })
@@ -24,7 +24,7 @@ function renewSession(context: ClassicContext, request: HeartbeatCall['request']
   return group.phase === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
 }
 
-export function checkCommit(group: ClassicGroup, request: CommitRequest): CommitCheck {
+export function checkCommit(group: ClassicGroupState, request: CommitRequest): CommitCheck {
   const error = commitError(group, request)
   const member = group.members.get(request.memberId)
   const keepsAlive = group.phase === 'Stable' || group.phase === 'PreparingRebalance'
@@ -34,7 +34,7 @@ export function checkCommit(group: ClassicGroup, request: CommitRequest): Commit
 }
 
 /** Producers before KIP-447 do not send the member, so less is checked for a transaction. */
-function commitError(group: ClassicGroup, request: CommitRequest): ErrorName | null {
+function commitError(group: ClassicGroupState, request: CommitRequest): ErrorName | null {
   const { memberId, groupInstanceId, generationOrEpoch, isTransactional } = request
   if (generationOrEpoch < 0 && group.phase === 'Empty') return null
   if (generationOrEpoch >= 0 || memberId !== '' || groupInstanceId !== null) {

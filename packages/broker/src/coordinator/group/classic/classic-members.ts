@@ -5,10 +5,12 @@
  * not sent SyncGroup.
  */
 import { assert } from '@ottla/base/assert.ts'
+import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
+import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { Ticket } from '../../runtime/state-machine.ts'
 import { Counter } from '../counts-by-key.ts'
-import type { JoinCall, JoinReply, SyncReply } from './classic-replies.ts'
 
 /**
  * A protocol that the member supports, with metadata for the group leader. For consumers it is the name of an assignor.
@@ -20,7 +22,7 @@ export interface MemberProtocol {
 
 /** A JoinGroup that waits for the end of the join phase. Its version decides on the form of the reply. */
 export interface WaitingJoin {
-  readonly ticket: Ticket<JoinReply>
+  readonly ticket: Ticket<ResponseInputOf<typeof JoinGroup>>
   readonly apiVersion: number
 }
 
@@ -51,7 +53,7 @@ export interface ClassicMember extends MemberIdentity {
   isNew: boolean
   /** Changed by `Members.beginWait` and `Members.endWait` alone, which count the waiting members. */
   waitingJoin: WaitingJoin | null
-  waitingSync: Ticket<SyncReply> | null
+  waitingSync: Ticket<ResponseInputOf<typeof SyncGroup>> | null
 }
 
 export const NO_BYTES = Buffer.alloc(0)
@@ -245,7 +247,7 @@ export function sameProtocols(left: readonly MemberProtocol[], right: readonly M
 }
 
 /** The protocols of a JoinGroup, copied out of the request's memory. */
-export function protocolsOf({ protocols }: Pick<JoinCall['request'], 'protocols'>): MemberProtocol[] {
+export function protocolsOf({ protocols }: Pick<RequestOf<typeof JoinGroup>, 'protocols'>): MemberProtocol[] {
   return distinctProtocols(protocols).map(({ name, metadata }) => ({ name, metadata: ownCopy(metadata) }))
 }
 

@@ -7,7 +7,7 @@ import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Call } from '../group.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, metadataFor, NO_BYTES } from './classic-members.ts'
 import type { ClassicContext } from './classic-step.ts'
 
@@ -33,7 +33,7 @@ export function joinRefusal(apiVersion: number, error: ErrorName, memberId = '')
 }
 
 /** The current generation, for one member. The group leader also gets all members. */
-export function joinReply(group: ClassicGroup, memberId: string): JoinReply {
+export function joinReply(group: ClassicGroupState, memberId: string): JoinReply {
   assert(group.protocol !== null && group.leaderId !== null, 'A generation has a protocol and a leader')
   return {
     errorCode: errorCode('NONE'),
@@ -48,7 +48,7 @@ export function joinReply(group: ClassicGroup, memberId: string): JoinReply {
 }
 
 /** The members with their metadata, from which the group leader computes the assignment. */
-export function membersForLeader(group: ClassicGroup, members: Iterable<ClassicMember>): JoinReply['members'] {
+export function membersForLeader(group: ClassicGroupState, members: Iterable<ClassicMember>): JoinReply['members'] {
   return Array.from(members, (member) => {
     const metadata = metadataFor(member, group.protocol)
     assert(metadata !== null, `Member "${member.memberId}" supports the protocol of its generation`)
@@ -60,7 +60,7 @@ export function syncRefusal(error: ErrorName): SyncReply {
   return { errorCode: errorCode(error), assignment: NO_BYTES }
 }
 
-export function syncReply(group: ClassicGroup, assignment: Buffer): SyncReply {
+export function syncReply(group: ClassicGroupState, assignment: Buffer): SyncReply {
   const { protocolType, protocol } = group
   return { errorCode: errorCode('NONE'), protocolType, protocolName: protocol, assignment }
 }

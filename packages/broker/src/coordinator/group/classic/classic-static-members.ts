@@ -4,8 +4,8 @@
  */
 import { assert } from '@ottla/base/assert.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
-import type { ClassicGroup } from './classic-group.ts'
 import { groupMetadataRecord } from './classic-group-record.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberTerms, newMember, selectProtocol } from './classic-members.ts'
 import {
   type JoinCall,
@@ -59,7 +59,7 @@ function keepsAssignment({ group }: ClassicContext, member: ClassicMember, succe
   return keepsProtocol(group, member, successor) && haveSameTopics(group, member, successor) && hasSeenAll
 }
 
-function keepsProtocol(group: ClassicGroup, member: ClassicMember, successor: ClassicMember): boolean {
+function keepsProtocol(group: ClassicGroupState, member: ClassicMember, successor: ClassicMember): boolean {
   const next = Array.from(group.members.all(), (each) => (each === member ? successor : each).terms.protocols)
   return selectProtocol(next) === group.protocol
 }

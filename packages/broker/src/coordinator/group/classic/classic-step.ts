@@ -13,16 +13,16 @@ import {
   type Ticket,
   type TimerStart,
 } from '../../runtime/state-machine.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 
 export interface ClassicContext {
-  readonly group: ClassicGroup
+  readonly group: ClassicGroupState
   /** Wall clock. */
   readonly nowMs: number
   readonly step: StepBuilder
 }
 
-export function buildStep(group: ClassicGroup, nowMs: number, act: (context: ClassicContext) => void): Step {
+export function buildStep(group: ClassicGroupState, nowMs: number, act: (context: ClassicContext) => void): Step {
   const context = { group, nowMs, step: new StepBuilder() }
   act(context)
   return context.step.finish(context)
@@ -115,7 +115,7 @@ export function stopGroupTimer({ group, step }: ClassicContext, kind: 'join' | '
 
 /** The timer of a member, or of a member id that no client has used yet. */
 export function memberTimer(
-  group: ClassicGroup,
+  group: ClassicGroupState,
   memberId: string,
   { afterMs, expired }: Pick<GroupTimer, 'afterMs' | 'expired'>,
 ): TimerStart {
@@ -127,7 +127,7 @@ export function stopMemberTimer({ group, step }: ClassicContext, memberId: strin
 }
 
 /** The keys of all timers that may run. */
-export function timerKeys({ groupId, members }: ClassicGroup): string[] {
+export function timerKeys({ groupId, members }: ClassicGroupState): string[] {
   const memberIds = [...[...members.all()].map(({ memberId }) => memberId), ...members.pending]
   return [
     groupKey(groupId, 'join'),
@@ -136,7 +136,7 @@ export function timerKeys({ groupId, members }: ClassicGroup): string[] {
   ]
 }
 
-function fire(group: ClassicGroup, expired: GroupTimer['expired']): TimerStart['fire'] {
+function fire(group: ClassicGroupState, expired: GroupTimer['expired']): TimerStart['fire'] {
   return (nowMs) => (group.phase === 'Dead' ? step() : buildStep(group, nowMs, expired))
 }
 

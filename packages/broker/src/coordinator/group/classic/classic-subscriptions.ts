@@ -7,14 +7,14 @@ import { ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-
 import type { Uuid } from '../../../metadata/image/metadata-image.ts'
 import { addTo, has } from '../assignors/topic-partitions.ts'
 import { readAssignment } from '../consumer/consumer-protocol.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, metadataFor } from './classic-members.ts'
 
 /** The protocol type of groups whose members are consumers. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 
 /** Null if the topics are not known: the group is not one of consumers, or a subscription cannot be read. */
-export function subscribedTopicsOf(group: ClassicGroup): ReadonlySet<string> | null {
+export function subscribedTopicsOf(group: ClassicGroupState): ReadonlySet<string> | null {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return null
   const topics = new Set<string>()
   for (const member of group.members.all()) {
@@ -26,14 +26,18 @@ export function subscribedTopicsOf(group: ClassicGroup): ReadonlySet<string> | n
 }
 
 /** Whether the two read the same topics, as far as that is known. */
-export function haveSameTopics({ protocolType, protocol }: ClassicGroup, left: ClassicMember, right: ClassicMember) {
+export function haveSameTopics(
+  { protocolType, protocol }: ClassicGroupState,
+  left: ClassicMember,
+  right: ClassicMember,
+) {
   if (protocolType !== CONSUMER_PROTOCOL_TYPE) return true
   const [ours, theirs] = [left, right].map((member) => topicsIn(metadataFor(member, protocol)))
   return !ours || !theirs || new Set(ours).symmetricDifference(new Set(theirs)).size === 0
 }
 
 /** Whether each partition of the topics of the group is assigned to somebody. True if the topics or an assignment are not known. */
-export function isAllAssigned({ knownTopics, members, environment }: ClassicGroup): boolean {
+export function isAllAssigned({ knownTopics, members, environment }: ClassicGroupState): boolean {
   const image = environment.image()
   const taken = new Map<Uuid, Set<number>>()
   for (const { assignment } of members.all()) {

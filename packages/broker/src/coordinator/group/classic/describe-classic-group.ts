@@ -2,7 +2,7 @@
 import type { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode } from '@ottla/protocol/errors.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { metadataFor, NO_BYTES } from './classic-members.ts'
 
 /** Without the authorized operations, which the handler adds. */
@@ -14,7 +14,7 @@ const DESCRIBE_VERSION_WITH_NOT_FOUND = 6
  * During a rebalance the protocol is not shown, because it may change. The old assignments are still valid and are
  * shown.
  */
-export function describeGroup(group: ClassicGroup): DescribedGroup {
+export function describeGroup(group: ClassicGroupState): DescribedGroup {
   const isStable = group.phase === 'Stable'
   const members = Array.from(group.members.all(), (member) => {
     const { memberId, groupInstanceId, clientId, clientHost, assignment } = member

@@ -6,8 +6,8 @@
  */
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { Step } from '../../runtime/state-machine.ts'
-import type { ClassicGroup } from './classic-group.ts'
 import { newGroupRecord } from './classic-group-record.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberTerms, newMember, protocolsOf, sameProtocols } from './classic-members.ts'
 import { type JoinCall, joinRefusal, joinReply } from './classic-replies.ts'
 import { replaceStaticMember } from './classic-static-members.ts'
@@ -26,7 +26,7 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 /** Member ids that were given out and not used yet. Only clients that never come back can reach this number. */
 export const PENDING_IDS_MAX = 10_000
 
-export function joinGroup(group: ClassicGroup, call: JoinCall, nowMs: number): Step {
+export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   return buildStep(group, nowMs, (context) => join(context, call))
 }
 
@@ -34,7 +34,7 @@ export function joinGroup(group: ClassicGroup, call: JoinCall, nowMs: number): S
  * The first JoinGroup for a group id. The record lets the next coordinator know the group, but not the member id that was given out.
  * If the log refuses the record, nobody keeps the group, and the next join creates another one.
  */
-export function createGroup(group: ClassicGroup, call: JoinCall, nowMs: number): Step {
+export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   const { caller, ticket } = call
   return buildStep(group, nowMs, (context) => {
     join(context, call)

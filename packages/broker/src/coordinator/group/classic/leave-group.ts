@@ -4,7 +4,7 @@
  */
 import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Step } from '../../runtime/state-machine.ts'
-import type { ClassicGroup } from './classic-group.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import type { LeaveCall, LeaveReply } from './classic-replies.ts'
 import { buildStep, type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { endJoinPhaseIfComplete, rebalance, removeMember } from './rebalance.ts'
@@ -16,7 +16,7 @@ interface Leaver {
 
 const LEAVE_VERSION_WITH_MEMBERS = 3
 
-export function leaveGroup(group: ClassicGroup, call: LeaveCall, nowMs: number): Step {
+export function leaveGroup(group: ClassicGroupState, call: LeaveCall, nowMs: number): Step {
   return buildStep(group, nowMs, (context) => {
     const countBefore = group.members.count
     const reply = leaveEach(call, (leaver) => remove(context, leaver))

@@ -10,8 +10,8 @@
 import { assert } from '@ottla/base/assert.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { TimerStart } from '../../runtime/state-machine.ts'
-import type { ClassicGroup } from './classic-group.ts'
 import { emptyGroupRecord } from './classic-group-record.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, mayBeSilent, NO_BYTES, selectProtocol } from './classic-members.ts'
 import { joinReply, refuseWaitingJoin, refuseWaitingSync } from './classic-replies.ts'
 import { type ClassicContext, memberTimer, startGroupTimer, stopGroupTimer, stopMemberTimer } from './classic-step.ts'
@@ -97,7 +97,7 @@ function endJoinPhase(context: ClassicContext): void {
 }
 
 /** If the leader has not joined, the first member that has joined becomes the leader. False if no member has joined. */
-function electJoinedLeader(group: ClassicGroup): boolean {
+function electJoinedLeader(group: ClassicGroupState): boolean {
   const leader = group.members.get(group.leaderId!)
   if (leader?.waitingJoin) return true
   for (const member of group.members.all()) {
@@ -164,12 +164,12 @@ export function startSession({ group, step }: ClassicContext, { memberId, terms 
 }
 
 /** The timer after which a member is removed, or a member id that no client has used. */
-export function expiryTimer(group: ClassicGroup, memberId: string, afterMs: number): TimerStart {
+export function expiryTimer(group: ClassicGroupState, memberId: string, afterMs: number): TimerStart {
   return memberTimer(group, memberId, { afterMs, expired: (later) => expire(later, memberId) })
 }
 
 /** A join phase waits for a new member id only for the first part of its time: the client may have died, or may never have got it. */
-export function unusedIdTimer(group: ClassicGroup, memberId: string, lifeMs: number): TimerStart {
+export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeMs: number): TimerStart {
   const afterMs = Math.min(lifeMs, NEW_ID_AWAITED_MS)
   const expired = (later: ClassicContext): void => {
     later.step.start(expiryTimer(group, memberId, lifeMs - afterMs))

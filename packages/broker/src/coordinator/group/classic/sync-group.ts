@@ -6,8 +6,8 @@
 import { assert } from '@ottla/base/assert.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { Step } from '../../runtime/state-machine.ts'
-import type { ClassicGroup } from './classic-group.ts'
 import { groupMetadataRecord } from './classic-group-record.ts'
+import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, NO_BYTES, ownCopy } from './classic-members.ts'
 import { refuseWaitingSync, type SyncCall, syncRefusal, syncReply } from './classic-replies.ts'
 import { buildStep, type ClassicContext, stopGroupTimer } from './classic-step.ts'
@@ -15,7 +15,7 @@ import { rebalance, refuseAllSyncs, startSession } from './rebalance.ts'
 
 type Request = SyncCall['request']
 
-export function syncGroup(group: ClassicGroup, call: SyncCall, nowMs: number): Step {
+export function syncGroup(group: ClassicGroupState, call: SyncCall, nowMs: number): Step {
   return buildStep(group, nowMs, (context) => sync(context, call))
 }
 
@@ -36,7 +36,7 @@ function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
   if (group.leaderId === member.memberId) assign(context, request.assignments)
 }
 
-function memberError(group: ClassicGroup, request: Request): ErrorName | null {
+function memberError(group: ClassicGroupState, request: Request): ErrorName | null {
   const unknown = group.members.check(request.memberId, request.groupInstanceId)
   if (unknown !== null) return unknown
   if (request.generationId !== group.generation) return 'ILLEGAL_GENERATION'

@@ -1,10 +1,22 @@
 /** Computes the target assignment of a group with the assignor that most members ask for. */
 import { assert } from '@ottla/base/assert.ts'
 import type { MetadataImage, Uuid } from '../../../metadata/image/metadata-image.ts'
-import { type AssignorInput, assignorNamed, type SubscribedMember } from '../assignors/assignors.ts'
+import type { Assignor, AssignorInput, SubscribedMember } from '../assignors/assignors.ts'
+import { assignRanges } from '../assignors/range.ts'
 import { areSame } from '../assignors/topic-partitions.ts'
+import { assignUniformly } from '../assignors/uniform.ts'
 import type { GroupDraft } from './consumer-group-draft.ts'
 import type { Subscription } from './consumer-member.ts'
+
+/** By their names in `group.consumer.assignors`. */
+const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
+  ['uniform', assignUniformly],
+  ['range', assignRanges],
+])
+
+export function assignorNamed(name: string): Assignor | undefined {
+  return ASSIGNORS.get(name)
+}
 
 /** `assignors` is in order of preference. */
 export function preferredAssignor(votes: { most(): string | null }, assignors: readonly string[]): string {

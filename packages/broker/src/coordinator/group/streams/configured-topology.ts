@@ -6,7 +6,6 @@ import type { CreateTopic } from '../../../metadata/commands/controller-client.t
 import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
 import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import { largest, partitionCounts, WrongPartitionCount } from './partition-counts.ts'
-import type { StreamsContext } from './streams-group-context.ts'
 import { type InternalTopic, requiredTopics, sourcesOf, type Topology } from './topology.ts'
 
 /** Why there are no tasks. The codes are those of a heartbeat's reply. */
@@ -47,8 +46,14 @@ export interface ConfiguredTopology {
 
 const NAMES_TOLD_MAX = 3
 
+/** The parts of a group's context that have its configured topology, and the topics for a new one. */
+interface TopologyCache {
+  readonly soft: { configured: ConfiguredTopology | null }
+  readonly environment: { image(): MetadataImage }
+}
+
 /** Throws ProtocolError if the topology cannot work. */
-export function configuredOf({ soft, environment }: StreamsContext, topology: Topology): ConfiguredTopology {
+export function configuredOf({ soft, environment }: TopologyCache, topology: Topology): ConfiguredTopology {
   if (soft.configured?.topology !== topology) soft.configured = configureTopology(topology, environment.image())
   return soft.configured
 }

@@ -6,7 +6,7 @@ import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
 import type { StreamsContext } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
-import type { StreamsHeartbeatCall } from './streams-heartbeat.ts'
+import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import type { StreamsMember } from './streams-member.ts'
 import { NO_TASKS } from './tasks.ts'
 

@@ -6,7 +6,7 @@ import type { StreamsSettings } from '../group-settings.ts'
 import type { MemberConnections } from '../member-checks.ts'
 import type { ConfiguredTopology } from './configured-topology.ts'
 import type { StreamsGroupState } from './streams-group-state.ts'
-import type { StreamsHeartbeatCall } from './streams-heartbeat.ts'
+import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import type { StreamsMember } from './streams-member.ts'
 import type { TaskOffsets } from './task-offsets.ts'
 

@@ -1,13 +1,23 @@
-/** The checks of a StreamsGroupHeartbeat that do not need the group, in Kafka's order. The handler calls them. */
+/** The types of a StreamsGroupHeartbeat, and its checks that do not need the group, in Kafka's order. The handler calls them. */
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
+import type { CreateTopic } from '../../../metadata/commands/controller-client.ts'
 import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
+import type { Call } from '../group.ts'
 import { NO_TASKS, type Tasks, tasksFromList } from './tasks.ts'
 import { namedTopics } from './topology.ts'
 
 export type StreamsRequest = RequestOf<typeof StreamsGroupHeartbeat>
 export type StreamsHeartbeatReply = ResponseInputOf<typeof StreamsGroupHeartbeat>
+
+/** The reply, and the topics that the broker has to create before the members can work. */
+export interface StreamsHeartbeatOutcome {
+  readonly reply: StreamsHeartbeatReply
+  readonly missingTopics: readonly CreateTopic[]
+}
+
+export type StreamsHeartbeatCall = Call<StreamsRequest, StreamsHeartbeatOutcome>
 
 type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]

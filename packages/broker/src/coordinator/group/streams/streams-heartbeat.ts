@@ -3,18 +3,17 @@
  * the settings have changed, and with it comes a new target assignment. Then the member moves one step towards its target.
  */
 import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { CreateTopic } from '../../../metadata/commands/controller-client.ts'
 import { answer, refusedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'
 import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
-import type { Call, Caller } from '../group.ts'
+import type { Caller } from '../group.ts'
 import { checkCapacity, checkEpoch, instanceInUse, knownMember, knownStaticMember } from '../member-checks.ts'
 import { type ConfiguredTopology, configuredOf } from './configured-topology.ts'
 import { leaveByHeartbeat } from './leave-streams-group.ts'
 import { reconcileTasks } from './reconcile-tasks.ts'
 import { rebalanceTimer, type StreamsContext, sessionTimer, settingsOf } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
-import { isLeaving, ownedTasks, type StreamsHeartbeatReply, type StreamsRequest } from './streams-heartbeat-request.ts'
+import { isLeaving, ownedTasks, type StreamsHeartbeatCall, type StreamsRequest } from './streams-heartbeat-request.ts'
 import {
   isSameAssignment,
   isSameForAssignor,
@@ -23,36 +22,11 @@ import {
   type StreamsMember,
   sortedTags,
 } from './streams-member.ts'
-import { replyTo } from './streams-reply.ts'
+import { type Heard, replyTo } from './streams-reply.ts'
 import { assignmentConfigs, updateTarget } from './streams-target.ts'
 import { forgetOthers, NO_OFFSETS, updatedOffsets } from './task-offsets.ts'
 import { eachTask, TASK_ROLES, type Tasks } from './tasks.ts'
 import { isSameTopology, type Topology, topologyOf } from './topology.ts'
-
-/** The reply, and the topics that the broker has to create before the members can work. */
-export interface StreamsHeartbeatOutcome {
-  readonly reply: StreamsHeartbeatReply
-  readonly missingTopics: readonly CreateTopic[]
-}
-
-export type StreamsHeartbeatCall = Call<StreamsRequest, StreamsHeartbeatOutcome>
-
-/** What a heartbeat says, beside what was known. */
-export interface Heard {
-  readonly request: StreamsRequest
-  readonly before: StreamsMember
-  /** The member with the metadata of the request, and still with its old tasks. */
-  readonly told: StreamsMember
-  readonly topology: Topology
-  readonly configured: ConfiguredTopology
-  /** The tasks that the member says it has. Null if it does not say. */
-  readonly owned: Tasks | null
-  /**
-   * False if the member sends its previous epoch, or if the request is a late copy. Then the member has not got the reply with its
-   * present epoch yet, and its tasks do not change until it sends that epoch.
-   */
-  readonly isUpToDate: boolean
-}
 
 /** Throws ProtocolError before anything has changed. */
 export function handleHeartbeat(context: StreamsContext, call: StreamsHeartbeatCall): Step {

@@ -1,18 +1,35 @@
 /** The reply to a StreamsGroupHeartbeat: the member's tasks, why there are none yet, and where other instances can be asked. */
 import { errorCode } from '@ottla/protocol/errors.ts'
-import { STATUS, type Status } from './configured-topology.ts'
+import { type ConfiguredTopology, STATUS, type Status } from './configured-topology.ts'
 import { type StreamsContext, settingsOf } from './streams-group-context.ts'
 import type { StreamsGroupDraft } from './streams-group-draft.ts'
-import type { Heard } from './streams-heartbeat.ts'
-import type { StreamsHeartbeatReply } from './streams-heartbeat-request.ts'
+import type { StreamsHeartbeatReply, StreamsRequest } from './streams-heartbeat-request.ts'
 import { isSameEndpoint, type StreamsMember } from './streams-member.ts'
 import { areSameTasks, type Tasks, tasksToList } from './tasks.ts'
+import type { Topology } from './topology.ts'
 import { partitionsByEndpoint } from './user-endpoints.ts'
 
 /** Between two heartbeats of a member that waits for its tasks, in ms. A large group sends at most a thousand heartbeats a second. */
 const WAITING_INTERVAL_MS = 500
 /** From this version on a member knows that its tags are incomplete. */
 const CLIENT_TAGS_VERSION = 1
+
+/** What a heartbeat says, beside what was known. */
+export interface Heard {
+  readonly request: StreamsRequest
+  readonly before: StreamsMember
+  /** The member with the metadata of the request, and still with its old tasks. */
+  readonly told: StreamsMember
+  readonly topology: Topology
+  readonly configured: ConfiguredTopology
+  /** The tasks that the member says it has. Null if it does not say. */
+  readonly owned: Tasks | null
+  /**
+   * False if the member sends its previous epoch, or if the request is a late copy. Then the member has not got the reply with its
+   * present epoch yet, and its tasks do not change until it sends that epoch.
+   */
+  readonly isUpToDate: boolean
+}
 
 interface Answered {
   readonly heard: Heard
