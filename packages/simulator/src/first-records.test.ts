@@ -35,7 +35,7 @@ test('the first records for a new topic are stored in order, also with acks=0', 
     }
     await cluster.time.run(100)
     const held = [...cluster.broker(leaderId).partitions()].find(({ topicName }) => topicName === name)!
-    const lease = await held.read({ offset: 0, maxBytes: 10_000, minOneBatch: true })
+    const lease = await held.reads.read({ offset: 0, maxBytes: 10_000, minOneBatch: true })
     stored.push(lease.parts.flatMap((part) => lengthsIn(part)).join())
     lease.release()
   }

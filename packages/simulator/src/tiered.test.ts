@@ -26,7 +26,7 @@ test('a new replica copies only what its leader has on the disk, and leads the w
     assert.deepEqual(log.leaderEpochs.entries[0], { epoch: 0, startOffset: 0 })
   }
   await cluster.time.run(3000)
-  const reading = w.held(3).read({ offset: 0, maxBytes: 10_000, minOneBatch: true })
+  const reading = w.held(3).reads.read({ offset: 0, maxBytes: 10_000, minOneBatch: true })
   const lease = await cluster.time.until(Promise.resolve(reading))
   assert.ok(w.state().leader === 2 && lease.bytes > 600, 'consumers can read from a follower, too')
   lease.release()

@@ -62,8 +62,8 @@ test('a fetch without a session that waits for many bytes looks only at partitio
   await produceOne(producer, records, { partition: 7 })
   let looks = 0
   for (const partition of world.broker.partitions()) {
-    const readableEnd = partition.readableEnd.bind(partition)
-    partition.readableEnd = (reader) => {
+    const readableEnd = partition.reads.readableEnd.bind(partition.reads)
+    partition.reads.readableEnd = (reader) => {
       looks++
       return readableEnd(reader)
     }

@@ -351,7 +351,7 @@ test('a fetch of throttled tiered partitions reads each at most twice', async (t
   const partitions = 12
   await using opened = await openTiered(partitions, { 'remote.log.manager.fetch.max.bytes.per.second': '1' })
   await opened.fetch()
-  const reads = [...opened.world.broker.partitions()].map((partition) => t.mock.method(partition, 'read').mock)
+  const reads = [...opened.world.broker.partitions()].map((partition) => t.mock.method(partition.reads, 'read').mock)
   assert.deepEqual(await opened.fetch(), [...Array(partitions - 1).fill([]), [0]])
   assert.equal(Math.max(...reads.map((read) => read.callCount())), 2)
 })

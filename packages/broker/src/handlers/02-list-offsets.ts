@@ -135,7 +135,7 @@ async function listOne(
   // This replica was elected while it truncates its log. It will know the offsets in a moment.
   if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
   // A follower learns its tiered start from a leader, and the controller needs its answer to elect one.
-  if (partition.isLeader && partition.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
   const isLagging = request.replicaId === CONSUMER && partition.leaderRole?.lagsBehindElection === true
   try {
@@ -174,7 +174,9 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
     }
     default: {
       const isLargest = timestamp === MAX_TIMESTAMP
-      const found = await (isLargest ? partition.maxTimestampOffset() : partition.offsetForTimestamp(timestamp))
+      const found = await (isLargest
+        ? partition.reads.timestamps.maxTimestampOffset()
+        : partition.reads.timestamps.offsetForTimestamp(timestamp))
       if (found === null || found.offset >= bound) return NOT_FOUND
       return { ...found, leaderEpoch: log.leaderEpochs.epochAt(found.offset) }
     }

@@ -271,10 +271,10 @@ test('a fetch that has to wait for memory goes on where the log begins then', as
   const world = await ShareWorld.open(EARLIEST)
   await world.produce({ count: 3 }, { count: 2 })
   const { partition } = world.fixture
-  const read = partition.read.bind(partition)
-  partition.read = () => {
-    partition.read = read
-    partition.advanceLogStart(3)
+  const read = partition.reads.read.bind(partition.reads)
+  partition.reads.read = () => {
+    partition.reads.read = read
+    partition.logStart.advance(3)
     return SKIPPED_LEASE
   }
   assert.deepEqual((await world.consumer('a').fetch()).acquired, ['3-4 x1'])
@@ -296,8 +296,8 @@ test('an append wakes as many of a hundred consumers as it has records for', asy
   const waiting = Array.from({ length: 100 }, (_, i) => world.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
   await world.time.settle()
   let reads = 0
-  const read = partition.read.bind(partition)
-  partition.read = (...asked) => {
+  const read = partition.reads.read.bind(partition.reads)
+  partition.reads.read = (...asked) => {
     reads++
     return read(...asked)
   }
@@ -380,8 +380,8 @@ test('a dead letter that is too large for its topic comes by itself, or without 
   const a = world.consumer('a')
   await a.fetch({ maxBytes: 10_000_000 })
   const { partition } = world.fixture
-  const read = partition.read.bind(partition)
-  partition.read = (request, reader) => {
+  const read = partition.reads.read.bind(partition.reads)
+  partition.reads.read = (request, reader) => {
     if (request.offset === 3) throw new CorruptLogError('The record is damaged')
     return read(request, reader)
   }
@@ -412,7 +412,7 @@ test('the dead letters of scattered records read their batch once', async () => 
   await world.produce({ count: 5 })
   const a = world.consumer('a')
   await a.fetch()
-  const read = mock.method(world.fixture.partition, 'read')
+  const read = mock.method(world.fixture.partition.reads, 'read')
   await a.acknowledge([0, 4, REJECT, ACCEPT, REJECT, ACCEPT, REJECT])
   await world.time.run(1_000)
   const letters = (await readBatches(world.letters!.partition.log)).flatMap((batch) => readRecords(batch))

@@ -2,7 +2,8 @@
 import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { STATUS } from '../coordinator/group/streams/configured-topology.ts'
-import { handleHeartbeat, type StreamsHeartbeatOutcome } from '../coordinator/group/streams/streams-heartbeat.ts'
+import { handleHeartbeat } from '../coordinator/group/streams/streams-heartbeat.ts'
+import type { StreamsHeartbeatOutcome } from '../coordinator/group/streams/streams-heartbeat-request.ts'
 import {
   heartbeatProblem,
   type StreamsHeartbeatReply,

@@ -43,8 +43,8 @@ test('a released record that compaction removes holds back none behind delayed o
   assert.deepEqual((await a.fetch()).acquired, ['0-0 x1'])
   await a.acknowledge([0, 0, RELEASE])
   const { partition } = world.fixture
-  const read = partition.read.bind(partition)
-  partition.read = ({ offset, ...asked }, reader) => read({ offset: Math.max(offset, 1), ...asked }, reader)
+  const read = partition.reads.read.bind(partition.reads)
+  partition.reads.read = ({ offset, ...asked }, reader) => read({ offset: Math.max(offset, 1), ...asked }, reader)
   await world.produce(batchOf([null]))
   assert.deepEqual((await a.fetch()).acquired, ['2-2 x1'])
   await a.acknowledge([2, 2, ACCEPT])

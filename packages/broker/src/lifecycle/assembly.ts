@@ -203,7 +203,7 @@ export async function assemble(
     { publish: (newest) => quotas.publish(newest.quotas) },
     {
       publish: (newest) => {
-        if (acls?.publish(newest.acls)) for (const partition of partitions.all()) partition.rightsChanged()
+        if (acls?.publish(newest.acls)) for (const partition of partitions.all()) partition.waiters.wake()
       },
     },
   ]

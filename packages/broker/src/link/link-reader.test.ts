@@ -15,6 +15,25 @@ import { LinkReader } from './link-reader.ts'
 
 const EMPTY = { index: 0, logStartOffset: 0, logEndOffset: 0, highWatermark: 0, lastRecordEpoch: -1 }
 
+/** An empty mirror that this broker leads. `steps` records each copied batch, and each end of the mirror. */
+function ledMirror(fields: object): { partition: Partition; steps: string[] } {
+  const steps: string[] = []
+  const log = {
+    logEndOffset: 0,
+    producers: { described: () => [] },
+    append: () => steps.push('end'),
+    appendAsFollower: () => steps.push('append'),
+  }
+  const led = {
+    log,
+    topicId: ZERO_UUID,
+    refusal: null,
+    rules: { isMirror: true },
+    leaderRole: { appended: () => null },
+  }
+  return { partition: { ...EMPTY, ...led, ...fields } as unknown as Partition, steps }
+}
+
 test('a thousand mirrors begin together, and not with requests for each topic', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(Metadata, ({ topics }) => {
@@ -45,19 +64,14 @@ test('a mirror that ends while it waits for another attempt stays ended', async 
   const client = await open()
   const deleteRecords = async () => undefined
   await using reader = new LinkReader({ client, link: 'old', logger: new MemoryLogger(), deleteRecords })
-  let ends = 0
-  const endMirror = () => {
-    ends++
-    return null
-  }
-  const partition = { ...EMPTY, topicName: 'orders', endMirror } as unknown as Partition
+  const { partition, steps } = ledMirror({ topicName: 'orders' })
   reader.publish([{ partition, sourceId: ZERO_UUID, promotion: null }])
   await time.run(100)
   const [mirror] = reader.mirrors
   mirror!.fail('The source does not have the topic', 700)
   reader.publish([{ partition, sourceId: ZERO_UUID, promotion: 'now' }])
   await time.run(3000)
-  assert.deepEqual([mirror!.state, ends], ['ended', 1])
+  assert.deepEqual([mirror!.state, steps], ['ended', ['end']])
 })
 
 test('a copy that is ended while the source tells where it begins does not go on', async () => {
@@ -77,12 +91,7 @@ test('a copy that is ended while the source tells where it begins does not go on
   const client = await open()
   const deleteRecords = async () => undefined
   await using reader = new LinkReader({ client, link: 'old', logger: new MemoryLogger(), deleteRecords })
-  const steps: string[] = []
-  const [endMirror, appendMirrored] = ['end', 'append'].map((step) => () => {
-    steps.push(step)
-    return null
-  })
-  const partition = { ...EMPTY, topicName: 't', endMirror, appendMirrored } as unknown as Partition
+  const { partition, steps } = ledMirror({ topicName: 't' })
   reader.publish([{ partition, sourceId: ZERO_UUID, promotion: null }])
   await time.run(200)
   assert.equal(broker.count(ListOffsets), 1)
@@ -102,16 +111,11 @@ test('a new leader knows the end of its own copy from that of an earlier one in 
     const client = await open()
     const deleteRecords = async () => undefined
     await using reader = new LinkReader({ client, link: 'old', logger: new MemoryLogger(), deleteRecords })
-    let count = 0
-    const endMirror = () => {
-      count++
-      return null
-    }
     const read = async () => ({ parts: [buildMirrorEndBatch({ topicId, timestampMs: 1 })], release: () => undefined })
-    const led = { topicName: 't', topicId: 'this topic', read, endMirror }
-    const partition = { ...EMPTY, ...led, logEndOffset: 1, highWatermark: 1 } as unknown as Partition
+    const led = { topicName: 't', topicId: 'this topic', reads: { read } }
+    const { partition, steps } = ledMirror({ ...led, logEndOffset: 1, highWatermark: 1 })
     reader.publish([{ partition, sourceId: ZERO_UUID, promotion: 'now' }])
     await time.run(2000)
-    assert.deepEqual([[...reader.mirrors][0]!.state, count], ['ended', ends])
+    assert.deepEqual([[...reader.mirrors][0]!.state, steps.length], ['ended', ends])
   }
 })

@@ -19,6 +19,7 @@ import type { Partition } from '../partition/partition.ts'
 import { GatheredPositions } from './gathered-positions.ts'
 import { LinkFailures, textOf } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
+import { appendMirrored, endMirror } from './mirror-appends.ts'
 import { placeOf } from './mirrored-offsets.ts'
 import { contradict, fetchBatches, fetchesById } from './stored-batches.ts'
 
@@ -230,7 +231,7 @@ export class LinkReader implements AsyncDisposable {
 
   #appendAll(mirror: Mirror, batches: readonly Buffer[]): boolean {
     for (const batch of batches) {
-      const refusal = mirror.partition.appendMirrored(batch)
+      const refusal = appendMirrored(mirror.partition, batch)
       if (refusal === null) continue
       this.#pause(mirror)
       this.#refused(mirror, refusal)
@@ -360,7 +361,7 @@ export class LinkReader implements AsyncDisposable {
 
   #end(mirror: Mirror): void {
     this.#pause(mirror)
-    const refusal = mirror.partition.endMirror()
+    const refusal = endMirror(mirror.partition, this.#options.client.ports.clock.wallMs())
     if (refusal === null) mirror.state = 'ending'
     else mirror.fail(`Cannot end this mirror: ${refusal.error}`, RETRY_MS)
   }

@@ -141,7 +141,7 @@ export class Mirror {
     const { logStartOffset, logEndOffset } = this.partition
     if (logEndOffset === logStartOffset) return null
     const request = { offset: logEndOffset - 1, maxBytes: LAST_BATCH_BYTES_MAX, minOneBatch: true }
-    const lease = await this.partition.read(request, 'follower')
+    const lease = await this.partition.reads.read(request, 'follower')
     try {
       const bytes = Buffer.concat(lease.parts)
       return nextBatchAt(bytes, 0) < 0 ? null : bytes

@@ -33,9 +33,9 @@ export function noteOffsets({ partition, directory }: Held): void {
   const { checkpoints } = directory
   checkpoints.recoveryPoints.set(topicName, index, log.settledOffset)
   checkpoints.noteStart({ topic: topicName, partition: index }, log.logStartOffset)
-  const { hasRemoteStart, isTiered, knownStartOffset } = partition
-  if (!hasRemoteStart || partition.takeLoweredStart()) checkpoints.remoteStarts.remove(topicName, index)
-  if (isTiered ? knownStartOffset !== null : hasRemoteStart) {
+  const { hasRemoteStart, tiers } = partition.logStart
+  if (!hasRemoteStart || tiers?.takeLowered()) checkpoints.remoteStarts.remove(topicName, index)
+  if (partition.isTiered ? partition.knownStartOffset !== null : hasRemoteStart) {
     checkpoints.noteRemoteStart({ topic: topicName, partition: index }, partition.logStartOffset)
   }
   checkpoints.highWatermarks.set(topicName, index, partition.highWatermark)
@@ -81,7 +81,7 @@ export function lowerCheckpoints({ partition, directory }: Held, offset: number)
   // below a start that was not saved would count as a gap.
   if (!partition.isTiered) {
     const start = log.changes.restartOffset ?? -1
-    if (partition.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)
+    if (partition.logStart.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)
     else if (offset <= (remoteStarts.get(topic, index) ?? -1)) remoteStarts.remove(topic, index)
   }
   return directory.checkpoints.lower({ topic, partition: index }, offset)

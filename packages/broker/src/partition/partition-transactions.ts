@@ -2,10 +2,13 @@
  * What the coordinators of transactions ask of one partition, and end there. The state is that of the log's producers; guards against late
  * batches are those of the leader (leader/transaction-guards.ts).
  */
+
+import type { Logger } from '@ottla/base/logging/logger.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Log } from '../log/log.ts'
 import { refuse } from './leader/batch-validation.ts'
-import { forgottenTransaction, type LeaderRole } from './leader/leader-role.ts'
+import { forgottenTransaction } from './leader/leader-appends.ts'
+import type { LeaderRole } from './leader/leader-role.ts'
 import type { AppendResult, TransactionMarker } from './leader/partition-requests.ts'
 import type { TransactionGuard } from './leader/transaction-guards.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
@@ -17,6 +20,8 @@ export const LOST_MARKER =
   'Aborted a transaction whose marker is missing in this partition, as after an unclean election. If it was committed, its records here are lost: check the data of this producer'
 
 interface TransactionalPartition {
+  readonly topicName: string
+  readonly index: number
   readonly log: Log
   readonly leaderRole: LeaderRole | null
   /** Why nothing can be appended here now; null if it can. */
@@ -25,9 +30,11 @@ interface TransactionalPartition {
 
 export class PartitionTransactions {
   readonly #partition: TransactionalPartition
+  readonly #logger: Logger
 
-  constructor(partition: TransactionalPartition) {
+  constructor(partition: TransactionalPartition, logger: Logger) {
     this.#partition = partition
+    this.#logger = logger
   }
 
   /** Whether the producer has begun a transaction here with this epoch: its next batches need no guard. */
@@ -54,7 +61,7 @@ export class PartitionTransactions {
     if (refusal !== null) throw new ProtocolError(refusal)
     const known = this.#epochsOf(asked.producerId)
     if (known && asked.epoch < known.epoch) throw new ProtocolError('INVALID_PRODUCER_EPOCH')
-    return leaderRole!.guardTransaction(asked)
+    return leaderRole!.appends.guards.take(asked)
   }
 
   /** See `forgottenTransaction`. For a coordinator, whose state shows the records of transactions. */
@@ -75,7 +82,25 @@ export class PartitionTransactions {
   end(marker: TransactionMarker, acks: -1 | 'internal'): AppendResult {
     const { refusal, leaderRole } = this.#partition
     if (refusal !== null) return refuse(refusal)
-    return leaderRole!.appendMarker(marker, { acks, timeoutMs: MARKER_TIMEOUT_MS })
+    return leaderRole!.appends.appendMarker(marker, { acks, timeoutMs: MARKER_TIMEOUT_MS })
+  }
+
+  /**
+   * Resolves when everything that is in the log now is as safe as `acks=all` asks for. Rejects as the promise of `end`. The caller
+   * has checked `refusal`.
+   */
+  async whenSafe(): Promise<void> {
+    const { leaderRole, log } = this.#partition
+    await leaderRole!.whenRepeatedIsSafe(log.logEndOffset - 1, MARKER_TIMEOUT_MS)
+  }
+
+  /** Only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
+  reportLostMarker(producerId: number): void {
+    const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }
+    this.whenSafe().then(
+      () => this.#logger.error(LOST_MARKER, fields),
+      () => {},
+    )
   }
 
   #epochsOf(producerId: number) {

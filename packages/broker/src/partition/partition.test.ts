@@ -130,7 +130,7 @@ test('a failed sync fails all waiting and later producers, and keeps what was co
   await one.settle()
   one.parts.disk.failNext({ operation: 'sync', code: 'EIO' })
   let wakes = 0
-  one.partition.addListener({ wake: () => void wakes++ })
+  one.partition.waiters.add({ wake: () => void wakes++ })
   const [first, second] = [one.produce(-1), one.produce(-1)]
   await one.settle()
   assert.deepEqual(
@@ -140,8 +140,8 @@ test('a failed sync fails all waiting and later producers, and keeps what was co
   assert.deepEqual([one.partition.isOffline, one.partition.highWatermark], [true, 1])
   assert.ok(wakes > 0, 'parked fetches are told')
   assert.deepEqual([one.refusal(-1), one.refusal(1), one.refusal(0)], Array(3).fill('KAFKA_STORAGE_ERROR'))
-  assert.throws(() => one.partition.deletionTarget(0), { error: 'KAFKA_STORAGE_ERROR' })
-  assert.throws(() => one.partition.read({ offset: 0, maxBytes: 100, minOneBatch: true }), LogOfflineError)
+  assert.throws(() => one.partition.logStart.deletionTarget(0), { error: 'KAFKA_STORAGE_ERROR' })
+  assert.throws(() => one.partition.reads.read({ offset: 0, maxBytes: 100, minOneBatch: true }), LogOfflineError)
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
@@ -269,13 +269,13 @@ test('producers that wait when the partition is removed get NOT_LEADER_OR_FOLLOW
   one.parts.disk.holdSyncs()
   const waiting = one.produce(-1)
   let wakes = 0
-  one.partition.addListener({ wake: () => void wakes++ })
+  one.partition.waiters.add({ wake: () => void wakes++ })
   one.partition.resign()
   await one.settle()
   assert.deepEqual([waiting.outcome, one.partition.isLeader], ['NOT_LEADER_OR_FOLLOWER', false])
   assert.ok(wakes > 0)
   assert.equal(one.refusal(-1), 'NOT_LEADER_OR_FOLLOWER')
-  assert.throws(() => one.partition.deletionTarget(0), { error: 'NOT_LEADER_OR_FOLLOWER' })
+  assert.throws(() => one.partition.logStart.deletionTarget(0), { error: 'NOT_LEADER_OR_FOLLOWER' })
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
@@ -304,7 +304,7 @@ test('a coordinator’s records are accepted below min.insync.replicas, and coun
 test('a new leader epoch wakes parked fetches, is written into batches and checked against clients', async () => {
   const one = await PartitionFixture.open()
   let wakes = 0
-  one.partition.addListener({ wake: () => void wakes++ })
+  one.partition.waiters.add({ wake: () => void wakes++ })
   one.partition.update({ ...LEADER, partitionEpoch: 1 })
   assert.equal(wakes, 0, 'the same epoch is no news')
   one.partition.update({ ...LEADER, leaderEpoch: 3, partitionEpoch: 2 })
@@ -354,11 +354,11 @@ test('records are deleted up to the high watermark, not beyond', async () => {
   one.produce(-1)
   await one.settle()
   assert.deepEqual(
-    [-1, 0, 3].map((offset) => one.partition.deletionTarget(offset)),
+    [-1, 0, 3].map((offset) => one.partition.logStart.deletionTarget(offset)),
     [3, 0, 3],
   )
   for (const offset of [4, -2]) {
-    assert.throws(() => one.partition.deletionTarget(offset), { error: 'OFFSET_OUT_OF_RANGE' })
+    assert.throws(() => one.partition.logStart.deletionTarget(offset), { error: 'OFFSET_OUT_OF_RANGE' })
   }
 })
 
@@ -428,16 +428,19 @@ test('a follower begins anew if it is out of sync and may miss deletions that ar
   const { partition } = await PartitionFixture.open({ image })
   partition.removedDeletions.removedBelow(50)
   const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(partition.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, old))
-  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
-  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
+  assert.ok(partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, old))
+  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
+  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
   for (const [why, position] of [
     ['it has them', { fetchOffset: 50 }],
     ['it is empty', { logStartOffset: 40 }],
     ['it is a copy of a log without the deleted records', { cleanOffset: 50 }],
     ['its version cannot say that it is a copy, and would begin anew for ever', { cleanOffset: -1 }],
   ] as const) {
-    assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }), why)
+    assert.ok(
+      !partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
+      why,
+    )
   }
 })
 
@@ -445,7 +448,7 @@ test('a replica in doubt that has all committed records does not copy the log ag
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
   partition.removedDeletions.removedBelow(50)
   const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(!partition.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, position))
+  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
 test('a partition is offline if its new log has failed before the partition was there', async () => {

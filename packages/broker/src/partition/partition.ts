@@ -1,33 +1,29 @@
 /**
- * One partition on this broker: its log, its state in the newest image, and its role. As the leader it appends what producers
- * send (`leaderRole`, leader/leader-role.ts). As a follower it takes over what its leader has (`followerRole`,
- * follower/follower-role.ts). Clients read from it in both roles, followers only from the leader; all wait here for more. Both roles
- * move the high watermark.
+ * Gives one partition on this broker the role that the newest image assigns: leader (leader/leader-role.ts) or follower
+ * (follower/follower-role.ts). It owns what outlives a role, above all the log and the high watermark, and decides whether an append is
+ * possible now. Reads (partition-reads.ts), the start offset (log-start.ts) and transactions (partition-transactions.ts) are parts of their own.
  */
 import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { batchLeaderEpoch } from '@ottla/protocol/records/batch.ts'
 import type { Scratch } from '@ottla/protocol/records/compression.ts'
-import { Log, type LogOptions, type ReadLease, type TimestampOffset } from '../log/log.ts'
-import type { RetainedSegment } from '../log/retention.ts'
-import type { AbortedTransaction } from '../log/segment/transaction-index.ts'
+import { Log, type LogOptions } from '../log/log.ts'
 import type { PartitionImage } from '../metadata/image/metadata-image.ts'
-import type { FetchPosition, FollowedPartition } from './follower/followed-partition.ts'
+import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
-import { type BatchRefusal, refuse } from './leader/batch-validation.ts'
+import { refuse } from './leader/batch-validation.ts'
 import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
-import { type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
-import type { AppendAnswer, AppendRequest, PartitionListener, ReadRequest } from './leader/partition-requests.ts'
-import { LOST_MARKER, MARKER_TIMEOUT_MS, PartitionTransactions } from './partition-transactions.ts'
+import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
+import type { AppendAnswer, AppendRequest } from './leader/partition-requests.ts'
+import { LogStart } from './log-start.ts'
+import { PartitionReads } from './partition-reads.ts'
+import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
-import { Tiers } from './remote/tiers.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
-import { ReadFailures } from './storage/read-failures.ts'
-import { RemovedDeletions, type ReplicaProcess } from './storage/removed-deletions.ts'
+import { RemovedDeletions } from './storage/removed-deletions.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
 import type { PartitionRules } from './topic-rules.ts'
@@ -79,9 +75,6 @@ export interface PartitionCluster extends LeaderCluster {
   readonly epochNeeded: () => void
 }
 
-/** A `committed consumer` reads only below the last stable offset. */
-export type Reader = 'consumer' | 'committed consumer' | 'follower'
-
 const HOMELESS =
   'Cannot take records of a diskless topic, as this broker has no object store: start it with remote.log.storage.system.enable=true, and the object.store of the other brokers'
 
@@ -91,6 +84,12 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly topicId: string
   readonly topicName: string
   readonly index: number
+  readonly reads: PartitionReads
+  readonly logStart: LogStart
+  readonly transactions: PartitionTransactions
+  readonly waiters = new FetchWaiters()
+  readonly epochs: LeadingEpochs
+  readonly removedDeletions: RemovedDeletions
   readonly #localBrokerId: number
   readonly #clock: Clock
   readonly #timers: Timers
@@ -100,20 +99,11 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #onOffline: (partition: Partition) => void
   readonly #log: Log
   readonly #highWatermark: HighWatermark
-  readonly #fetches = new FetchWaiters()
-  readonly epochs: LeadingEpochs
-  readonly removedDeletions: RemovedDeletions
-  readonly transactions = new PartitionTransactions(this)
-  readonly #remoteStorage: RemoteStorage | null
-  /** Null without tiered storage. */
-  #tiers: Tiers | null = null
   #image: PartitionImage
   #rules: PartitionRules
   /** This broker does not hold the partition any more. */
   #isResigned = false
   #isOffline = false
-  /** Null until a read has failed. */
-  #readFailures: ReadFailures | null = null
   /** Set while this broker leads. */
   #leader: LeaderRole | null = null
   /** Set while another broker leads, or none. */
@@ -150,7 +140,12 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#log = log
     this.#isIntact = options.isIntact === true && isTrusted(options.image, options.localBrokerId)
     this.#cluster = options.cluster
-    this.#remoteStorage = options.remoteStorage ?? null
+    this.reads = new PartitionReads(this, { clock: this.#clock, logger: this.#logger })
+    this.transactions = new PartitionTransactions(this, this.#logger)
+    this.logStart = new LogStart(this, {
+      remoteStorage: options.remoteStorage ?? null,
+      onMoved: () => this.#logStartMoved(),
+    })
     // Recovery ended with a sync: everything that the only replica has is committed.
     const isAlone = options.image.replicas.length === 1
     const failed = options.failedEpoch ?? NEVER_FAILED
@@ -161,7 +156,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#truncatedRecords = options.truncatedRecords
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
-    this.#openTiers(options.remoteStartOffset ?? null)
+    this.logStart.openTiers(options.remoteStartOffset ?? null)
     // Unless the topic is new, these files may be from a backup.
     if (this.leaderEpoch > 0 || log.logEndOffset > 0) this.remote?.comparison.doubt()
     this.#takeRole()
@@ -223,23 +218,15 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
   /** With tiered storage, the log of this broker may begin later. */
   get logStartOffset(): number {
-    return this.isTiered ? this.#tiers!.startOffset : this.#log.logStartOffset
+    return this.isTiered ? this.logStart.tiers!.startOffset : this.#log.logStartOffset
   }
   /** With tiered storage: `logStartOffset`, or null while this replica does not know it. See `Tiers`. */
   get knownStartOffset(): number | null {
-    return this.#tiers?.knownStartOffset ?? null
-  }
-  /** Whether `LogDirectoryCheckpoints.remoteStarts` keeps the start: also while tiering may still be enabled. */
-  get hasRemoteStart(): boolean {
-    return this.isTiered || this.#remoteStorage !== null
+    return this.logStart.tiers?.knownStartOffset ?? null
   }
   /** See `TieredPartition`. */
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1
-  }
-  /** See `Tiers.isStartUnknown`. */
-  get isStartUnknown(): boolean {
-    return this.isTiered && this.#tiers!.isStartUnknown
   }
   /** `remote.storage.enable` */
   get isTiered(): boolean {
@@ -247,7 +234,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
   /** Null without tiered storage, and where this broker has no object store. */
   get remote(): RemoteRecords | null {
-    return this.#tiers?.remote ?? null
+    return this.logStart.tiers?.remote ?? null
   }
   get logEndOffset(): number {
     return this.#log.logEndOffset
@@ -264,10 +251,6 @@ export class Partition implements FollowedPartition, TieredPartition {
   get isOffline(): boolean {
     return this.#isOffline
   }
-  /** Fetches that wait, and partitions of fetch sessions that are told of changes. */
-  get fetchWaiters(): number {
-    return this.#fetches.count
-  }
 
   /** The state that the controller published. */
   update(image: PartitionImage): void {
@@ -279,16 +262,11 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (isNewEpoch) {
       this.#takeRole()
       if (this.isLeader) this.remote?.comparison.compareSoon()
-      this.#fetches.wake()
+      this.waiters.wake()
       return
     }
-    this.#fetches.changed()
+    this.waiters.changed()
     this.#leader?.update(image)
-  }
-
-  /** What the readers of this partition may see has changed. */
-  rightsChanged(): void {
-    this.#fetches.wake()
   }
 
   /** At the start, in each new leader epoch, and where the log was cut after the election. */
@@ -320,45 +298,18 @@ export class Partition implements FollowedPartition, TieredPartition {
       image: this.#image,
       rules: this.#rules,
       log: this.#log,
+      removedDeletions: this.removedDeletions,
       logStartOffset: () => this.logStartOffset,
       highWatermark: this.#highWatermark,
-      fetches: this.#fetches,
+      fetches: this.waiters,
       cluster: this.#cluster,
       clock: this.#clock,
       timers: this.#timers,
       scratch: this.#scratch,
-      diskless: this.#tiers?.diskless ?? null,
+      diskless: this.logStart.tiers?.diskless ?? null,
       refusal: () => this.refusal,
-      onLostMarker: (producerId) => this.#reportLostMarker(producerId),
+      onLostMarker: (producerId) => this.transactions.reportLostMarker(producerId),
     })
-  }
-
-  /** Only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
-  #reportLostMarker(producerId: number): void {
-    const fields = { topic: this.topicName, partition: this.index, producerId }
-    this.whenSafe().then(
-      () => this.#logger.error(LOST_MARKER, fields),
-      () => {},
-    )
-  }
-
-  #openTiers(startOffset: number | null): void {
-    const { remote, deletesRemote } = this.#rules
-    const isNeeded = remote !== null || deletesRemote
-    this.remote?.close()
-    this.#tiers = isNeeded ? new Tiers(this, { storage: this.#remoteStorage, startOffset }) : null
-  }
-
-  /** Whether the partition begins earlier than it did at the last call: after an unclean election. */
-  takeLoweredStart(): boolean {
-    return this.#tiers?.takeLowered() === true
-  }
-
-  /** See `TieredPartition`. */
-  remoteStartsAt(offset: number): void {
-    if (!this.isTiered) return
-    this.#tiers!.advanceStart(offset)
-    this.#logStartMoved()
   }
 
   /** See `TieredPartition`. */
@@ -369,8 +320,8 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   #truncated(): void {
     this.#highWatermark.truncated()
-    this.#tiers?.restarted()
-    this.#fetches.changed()
+    this.logStart.tiers?.restarted()
+    this.waiters.changed()
     if (this.#leader === null) return
     this.remote?.comparison.elected()
     // This broker was elected meanwhile, or before: its epoch begins where the log ends now.
@@ -393,15 +344,15 @@ export class Partition implements FollowedPartition, TieredPartition {
       get logStartOffset() {
         return start()
       },
-      historyBelow: (offset) => (this.isTiered && offset > 0 ? this.#tiers!.historyBelow(offset) : null),
-      leaderStartsAt: (offset) => this.#tiers?.learnStart(offset),
+      historyBelow: (offset) => (this.isTiered && offset > 0 ? this.logStart.tiers!.historyBelow(offset) : null),
+      leaderStartsAt: (offset) => this.logStart.tiers?.learnStart(offset),
       logger: this.#logger,
       work: this.#followerWork,
       get highWatermark() {
         return highWatermark.offset
       },
       advanceHighWatermark: (offset) => {
-        if (highWatermark.advance(offset)) this.#fetches.wake()
+        if (highWatermark.advance(offset)) this.waiters.wake()
       },
       truncated: () => this.#truncated(),
       advanceLogStart: (offset) => this.#cluster.advanceLogStart(this, offset),
@@ -415,57 +366,16 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
   }
 
-  /**
-   * Whether the follower must copy this log from its start: it may have records whose deletions were removed here before it got
-   * them. Replicas in sync and eligible leader replicas have all that is committed, and so all deletions. They must not begin anew:
-   * they may be elected at any time.
-   */
-  hasRemovedDeletionsOf(replica: ReplicaProcess, position: FetchPosition): boolean {
-    const { lastKnownElr = [] } = this.#image
-    if (isTrusted(this.#image, replica.replicaId)) return false
-    // The same holds for a replica in doubt that has lost nothing.
-    if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.highWatermark) return false
-    return this.removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)
-  }
-
-  /**
-   * Whether a follower that is about to join the ISR has an open transaction that has ended in this log. Only then does the leader know
-   * which transactions are open at the follower's offset.
-   */
-  #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: FetchPosition): boolean {
-    if (firstOpenOffset < 0 || firstOpenOffset >= this.removedDeletions.endOffset) return false
-    if (fetchOffset < this.#leader!.joinOffset) return false
-    return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
-  }
-
   /** Whether the replica has all that is committed, as the leader knows it, or as this follower knows it of itself. */
   isNearlyInSync(replicaId: number): boolean {
     if (this.#follower !== null) return replicaId === this.#localBrokerId && this.#follower.hasCommitted
     return this.#leader!.isNearlyInSync(replicaId)
   }
 
-  /** Hides the records below `offset`. The caller has saved the new start on disk before. */
-  advanceLogStart(offset: number): void {
-    this.#log.changes.advanceLogStartOffset(offset)
-    if (this.isTiered) this.#tiers!.advanceStart(offset)
-    this.#logStartMoved()
-  }
-
-  /** As `LogChanges.removeOldest`. */
-  async removeOldestSegment(offset: number): Promise<RetainedSegment | null> {
-    const { logStartOffset } = this
-    const tiers = this.#tiers
-    const removed = await this.#log.changes.removeOldest(offset)
-    // The topic has become tiered meanwhile. The object store has no copy of what is removed, and never will.
-    if (this.isTiered && this.#tiers !== tiers) this.#tiers!.advanceStart(this.#log.logStartOffset)
-    if (this.logStartOffset > logStartOffset) this.#logStartMoved()
-    return removed
-  }
-
   #logStartMoved(): void {
     // The leader of a follower may have deleted records that this replica does not know to be committed.
-    if (this.#highWatermark.advance(this.#log.logStartOffset)) this.#fetches.wake()
-    this.#fetches.changed()
+    if (this.#highWatermark.advance(this.#log.logStartOffset)) this.waiters.wake()
+    this.waiters.changed()
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
   }
 
@@ -473,16 +383,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     const before = this.#rules
     this.#rules = rules
     this.#log.configure(settings)
-    if (isTieredAs(before) !== isTieredAs(rules)) this.#tieringChanged()
+    this.logStart.rulesChanged(before)
     this.#leader?.configure(rules)
-  }
-
-  /** Before the first copy, and after the last one, the partition begins where the log does. */
-  #tieringChanged(): void {
-    const { logStartOffset } = this.#log
-    this.#openTiers(logStartOffset)
-    this.#log.leaderEpochs.truncateFromStart(logStartOffset)
-    this.#logStartMoved()
   }
 
   /** FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH where a client's epoch differs from ours; −1 claims none. */
@@ -494,7 +396,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Why nothing can be appended here now; null if it can. */
   get refusal(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
-    if (this.isTiered && this.#tiers!.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+    if (this.isTiered && this.logStart.tiers!.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while it cuts its log: what is in the log now may be gone in a moment.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
@@ -502,113 +404,29 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** A new leader compares its log with the object store, and will accept batches in a moment. This is true for seconds at most. */
   get isComparing(): boolean {
-    return this.isTiered && this.isLeader && this.remote?.comparison.isRecent === true && this.#tiers!.isEndUnknown
+    return (
+      this.isTiered && this.isLeader && this.remote?.comparison.isRecent === true && this.logStart.tiers!.isEndUnknown
+    )
   }
 
   /** Without an object store, this broker has no place for the records of a diskless partition. */
   get #isHomeless(): boolean {
-    return this.#rules.isDiskless && this.#tiers?.diskless == null
+    return this.#rules.isDiskless && this.logStart.tiers?.diskless == null
   }
 
   append(request: AppendRequest): AppendAnswer {
     const refusal = this.refusal
     if (refusal === 'KAFKA_STORAGE_ERROR' && this.#isHomeless) return refuse(refusal, HOMELESS)
     if (refusal !== null) return refuse(refusal)
-    const result = this.#leader!.append(request)
+    const result = this.#leader!.appends.append(request)
     if (result.kind !== 'refused') this.traffic.inBytes += request.end - request.at
     return result
-  }
-
-  /** As `LeaderRole.appendMirrored`. The controller raises the leader epoch where the batch needs a later one. */
-  appendMirrored(batch: Buffer): BatchRefusal | null {
-    const refusal = this.refusal
-    if (refusal !== null) return refuse(refusal)
-    const refused = this.#leader!.appendMirrored(batch)
-    if (refused?.error === 'UNKNOWN_LEADER_EPOCH') {
-      this.needsEpochAbove(batchLeaderEpoch(batch, 0))
-    }
-    return refused
   }
 
   /** The log, or the object store, has this leader epoch of another cluster, or of a later state of the metadata. */
   needsEpochAbove(epoch: number): void {
     this.epochs.willCopy(epoch)
     if (this.isBehindCopy) this.#cluster.epochNeeded()
-  }
-
-  /** As `LeaderRole.endMirror`. */
-  endMirror(): BatchRefusal | null {
-    const refusal = this.refusal
-    return refusal === null ? this.#leader!.endMirror() : refuse(refusal)
-  }
-
-  /**
-   * Resolves when everything that is in the log now is as safe as `acks=all` asks for. Rejects as the promises of `append`. The caller
-   * has checked `refusal`.
-   */
-  async whenSafe(): Promise<void> {
-    await this.#leader!.whenAllIsSafe(MARKER_TIMEOUT_MS)
-  }
-
-  /**
-   * The new log start that a DeleteRecords request asks for: `offset`, or the high watermark for −1. Throws ProtocolError
-   * OFFSET_OUT_OF_RANGE, NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
-   */
-  deletionTarget(offset: number): number {
-    const refusal = this.refusal
-    if (refusal !== null) throw new ProtocolError(refusal)
-    if (this.isStartUnknown) throw new ProtocolError('NOT_LEADER_OR_FOLLOWER')
-    const target = offset === -1 ? this.highWatermark : offset
-    if (target < 0 || target > this.highWatermark) throw new ProtocolError('OFFSET_OUT_OF_RANGE')
-    return target
-  }
-
-  /** Called at every move of the high watermark until it is removed. */
-  addListener(waiter: PartitionListener): void {
-    this.#fetches.add(waiter)
-  }
-
-  removeListener(waiter: PartitionListener): void {
-    this.#fetches.remove(waiter)
-  }
-
-  /**
-   * Whole batches: for a consumer those below the high watermark, for a follower all. The caller has checked that the offset is
-   * within the log.
-   */
-  read(request: ReadRequest, reader: Reader = 'consumer'): ReadLease | Promise<ReadLease> {
-    const { maxOffset = Infinity } = request
-    const read = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
-    const isOwn = this.#tiers === null || (reader === 'follower' && !this.#tiers.isRemote(request.offset))
-    return isOwn ? this.#log.read(read) : this.#tiers!.read(read)
-  }
-
-  /** As `Log.abortedTransactions`. */
-  abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
-    return (this.#tiers?.isRemote(from) ? this.#tiers : this.#log).abortedTransactions(from, to)
-  }
-
-  /** As `Log.offsetForTimestamp`. */
-  offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {
-    return (this.isTiered ? this.#tiers! : this.#log).offsetForTimestamp(timestamp)
-  }
-
-  /** As `Log.maxTimestampOffset`. */
-  maxTimestampOffset(): Promise<TimestampOffset | null> {
-    return (this.isTiered ? this.#tiers! : this.#log).maxTimestampOffset()
-  }
-
-  /** The end of the records that this reader may get. */
-  readableEnd(reader: Reader): number {
-    if (reader === 'follower') return this.#log.logEndOffset
-    return reader === 'consumer' ? this.highWatermark : this.lastStableOffset
-  }
-
-  /** A read from the log's files has found damage, or the disk has failed. */
-  readFailed(error: Error): void {
-    const place = { topic: this.topicName, partition: this.index }
-    this.#readFailures ??= new ReadFailures({ ...place, clock: this.#clock, logger: this.#logger })
-    this.#readFailures.failed(error)
   }
 
   /**
@@ -631,7 +449,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   sessionExpired(): void {
     if (this.#leader?.isAbandoned !== true) return
     this.#leader.failProducers(new ProtocolError('REQUEST_TIMED_OUT'))
-    this.#fetches.wake()
+    this.waiters.wake()
   }
 
   #logFailed(error: Error): void {
@@ -647,7 +465,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       },
     )
     this.#leader?.failProducers(new ProtocolError('KAFKA_STORAGE_ERROR', error.message))
-    this.#fetches.wake()
+    this.waiters.wake()
     this.#onOffline(this)
   }
 
@@ -661,19 +479,11 @@ export class Partition implements FollowedPartition, TieredPartition {
   resign(): void {
     this.#isResigned = true
     this.#leader?.resign()
-    this.#fetches.wake()
+    this.waiters.wake()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.#isResigned) this.resign()
     await this.#log[Symbol.asyncDispose]()
   }
-}
-
-function isTieredAs({ remote, deletesRemote }: PartitionRules): string {
-  return remote !== null ? 'tiered' : deletesRemote ? 'no longer tiered' : 'not tiered'
-}
-
-function isTrusted({ isr, elr = [] }: PartitionImage, brokerId: number): boolean {
-  return isr.includes(brokerId) || elr.includes(brokerId)
 }

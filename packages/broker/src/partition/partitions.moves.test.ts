@@ -17,7 +17,7 @@ test('a removed replica is closed at once, its directory is deleted soon, and wa
   const buffer = testBatch()
   const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
   let woken = 0
-  partition.addListener({ wake: () => void woken++ })
+  partition.waiters.add({ wake: () => void woken++ })
   await one.time.settle()
   woken = 0
   one.publish([ELSEWHERE])

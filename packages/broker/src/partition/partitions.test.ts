@@ -140,17 +140,19 @@ test('a replica that copies a log lacks the same deletions, also if the log was 
   await one.append(one.find('T'), { count: 5 })
   const configs = { 'cleanup.policy': 'compact' }
   await one.open([{ id: 'T', configs, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
+  // A log that was opened again leads in a later epoch only.
+  one.publish([{ id: 'T', configs, replicas: [1, 2], isr: [1], leaderEpoch: 2 }])
   const leader = one.find('T')
   assert.equal(leader.removedDeletions.endOffset, 5)
   const { cleanOffset } = one.partitions.deletionBoundsOf(leader)
   assert.equal(cleanOffset, 0, 'nothing was compacted')
   const copy = { logStartOffset: 0, fetchOffset: 3, lastFetchedEpoch: 0, cleanOffset }
   const replica = { replicaId: 2, brokerEpoch: 7 }
-  assert.equal(leader.hasRemovedDeletionsOf(replica, copy), true, 'its records are from another log')
+  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), true, 'its records are from another log')
   leader.removedDeletions.copyBegins(replica)
-  assert.equal(leader.hasRemovedDeletionsOf(replica, copy), false, 'it would restart indefinitely')
+  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), false, 'it would restart indefinitely')
   leader.removedDeletions.removedBelow(4)
-  assert.equal(leader.hasRemovedDeletionsOf(replica, copy), true, 'a tombstone was removed during the copy')
+  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), true, 'a tombstone was removed during the copy')
 })
 
 test('a topic may be deleted and created again while its log is being opened', async () => {

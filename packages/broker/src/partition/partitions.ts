@@ -202,7 +202,7 @@ export class Partitions implements AsyncDisposable {
 
   /** For a DeleteRecords request. Resolves to the new log start when that is saved on disk. Throws ProtocolError. */
   async deleteRecords(partition: Partition, offset: number): Promise<number> {
-    return this.#advanceLogStart(partition, partition.deletionTarget(offset))
+    return this.#advanceLogStart(partition, partition.logStart.deletionTarget(offset))
   }
 
   #advanceLogStart(partition: Partition, target: number): Promise<number> {

@@ -14,7 +14,7 @@ test('a dead letter has the value of its record, also if the object store needs 
   const logger = new MemoryLogger()
   const record: ReadLease = { parts: [batchOf({ records: [{ value: 'x' }] })], bytes: 1, isCounted: true, release() {} }
   const reads = [LATE_LEASE, LATE_LEASE, record]
-  const source = { topicName: 't', index: 0, logStartOffset: 0, read: async () => reads.shift()! }
+  const source = { topicName: 't', index: 0, logStartOffset: 0, reads: { read: async () => reads.shift()! } }
   const letters: Buffer[] = []
   const append = ({ buffer }: AppendRequest) => {
     letters.push(buffer)

@@ -13,10 +13,10 @@ export async function initialOffset(
   if (reset === 'latest') return partition.highWatermark
   if (reset === 'earliest') return partition.logStartOffset
   try {
-    const found = await partition.offsetForTimestamp(clock.wallMs() - reset)
+    const found = await partition.reads.timestamps.offsetForTimestamp(clock.wallMs() - reset)
     return Math.min(found?.offset ?? partition.highWatermark, partition.highWatermark)
   } catch (error) {
-    partition.readFailed(error as Error)
+    partition.reads.failed(error as Error)
     throw new ProtocolError('KAFKA_STORAGE_ERROR')
   }
 }

@@ -47,7 +47,7 @@ export class RecordCopies {
     await nextTurn(this.#timers)
     for (let late = 0; late <= LATE_READS_MAX; late++) {
       if (offset < this.#partition.logStartOffset) return null
-      const lease = await this.#partition.read({ offset, maxBytes: 1, minOneBatch: true })
+      const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
       // The object store needs longer, and the next read continues with what has arrived.
       if (lease === LATE_LEASE) continue
       try {

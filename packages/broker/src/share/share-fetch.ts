@@ -238,7 +238,7 @@ export class ShareFetchOperation {
       this.#keep(lease)
       const { partition, reader } = from
       const isWhole = reader === 'consumer' || lease.bytes === 0
-      const aborted = isWhole ? [] : await partition.abortedTransactions(offset, endOf(lease.parts, offset))
+      const aborted = isWhole ? [] : await partition.reads.abortedTransactions(offset, endOf(lease.parts, offset))
       // The log was compacted meanwhile. The records are read again.
       if (aborted === null) await this.#nextTurn()
       const nowMs = this.#parts.clock.wallMs()
@@ -270,10 +270,10 @@ async function readFrom({ from, offset, maxOffset }: Begun, limits: Omit<ReadReq
   const { partition, reader } = from
   // Retention may have moved the start while an earlier read took its time.
   const start = (): number => Math.max(offset, partition.logStartOffset)
-  const lease = await partition.read({ offset: start(), maxOffset, ...limits }, reader)
+  const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
   // Where compaction has removed all that could be acquired, the delayed records behind it show that it is gone.
   const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
-  return forClients(mayBeGone ? await partition.read({ offset: start(), ...limits }, reader) : lease)
+  return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
 }
 
 /** Why no records of the partition can be acquired here; null if they can. */

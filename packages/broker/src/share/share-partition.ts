@@ -13,7 +13,8 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
-import type { Partition, Reader } from '../partition/partition.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { Reader } from '../partition/partition-reads.ts'
 import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
 import { BoundReports } from './bound-reports.ts'
 import { clientError, errorOf, FINAL_ERRORS } from './coordinator-errors.ts'
@@ -109,7 +110,7 @@ export class SharePartition implements PartitionListener {
         if (this.#isLeaving) this.leave()
       },
     })
-    this.partition.addListener(this)
+    this.partition.waiters.add(this)
     this.loaded = this.#load()
   }
 
@@ -211,7 +212,7 @@ export class SharePartition implements PartitionListener {
     if (!this.#turns.begin(wake)) return null
     this.#readSinceMs = this.#options.clock.monotonicMs()
     const nowMs = this.#options.clock.wallMs()
-    const logEnd = this.partition.readableEnd(this.reader)
+    const logEnd = this.partition.reads.readableEnd(this.reader)
     const offset = this.#records!.takeTurn(nowMs, { rules: this.#options.settings(), logEnd })
     return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
@@ -239,7 +240,8 @@ export class SharePartition implements PartitionListener {
     const nowMs = this.#options.clock.wallMs()
     const rules = this.#options.settings()
     return (
-      records.mayAcquire(rules, nowMs) && records.nextOffset(nowMs, rules) < this.partition.readableEnd(this.reader)
+      records.mayAcquire(rules, nowMs) &&
+      records.nextOffset(nowMs, rules) < this.partition.reads.readableEnd(this.reader)
     )
   }
 
@@ -435,7 +437,7 @@ export class SharePartition implements PartitionListener {
   #end(error: ErrorName): void {
     if (this.#error !== null) return
     this.#error = error
-    this.partition.removeListener(this)
+    this.partition.waiters.remove(this)
     this.#letters.stop()
     this.#expiry?.timer.cancel()
     for (const answer of this.#answers) answer(error)

@@ -7,12 +7,13 @@ import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
+import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
-import type { Edit, PlantedBug } from './plant.ts'
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
 const REPLICAS = 'broker/src/partition/leader/leader-term.ts'
+const LEADER_APPENDS = 'broker/src/partition/leader/leader-appends.ts'
 const LEADER_ROLE = 'broker/src/partition/leader/leader-role.ts'
 const LOG = 'broker/src/log/log.ts'
 const LOG_CHANGES = 'broker/src/log/log-changes.ts'
@@ -289,7 +290,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     focus: 'replication',
     what: 'A producer’s retry is answered with the end of the log instead of where the first copy is',
     edits: [
-      { file: LEADER_ROLE, from: 'baseOffset: batch.baseOffset,', to: 'baseOffset: this.#log.logEndOffset - 1,' },
+      { file: LEADER_APPENDS, from: 'baseOffset: batch.baseOffset,', to: 'baseOffset: this.#log.logEndOffset - 1,' },
     ],
   },
   {
@@ -298,8 +299,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A producer’s retry is acknowledged before the first copy is committed',
     edits: [
       {
-        file: LEADER_ROLE,
-        from: 'whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
+        file: LEADER_APPENDS,
+        from: 'whenSafe: acks === -1 ? this.#leader.whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
         to: 'whenSafe: null,',
       },
     ],
@@ -351,9 +352,9 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'Consumers get records above the high watermark',
     edits: [
       {
-        file: PARTITION,
-        from: "return reader === 'consumer' ? this.highWatermark : this.lastStableOffset",
-        to: 'return this.#log.logEndOffset',
+        file: 'broker/src/partition/partition-reads.ts',
+        from: "return reader === 'consumer' ? partition.highWatermark : partition.lastStableOffset",
+        to: 'return partition.log.logEndOffset',
       },
     ],
   },
@@ -575,7 +576,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/write-markers.ts',
-        from: "if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.whenSafe()",
+        from: "if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenSafe()",
         to: '',
       },
     ],
@@ -646,8 +647,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         to: 'return nowMs',
       },
       {
-        file: PARTITION,
-        from: 'return this.removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
+        file: LEADER_ROLE,
+        from: 'return this.#removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
         to: 'return false',
       },
     ],
@@ -656,7 +657,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'copy-misses-marker',
     focus: 'interrupted-copy',
     what: 'A replica whose copy was interrupted continues after a marker that compaction has removed: the transaction stays open there',
-    edits: [{ file: PARTITION, from: ' || this.#hasMissedMarker(position)', to: '' }],
+    edits: [{ file: LEADER_ROLE, from: ' || this.#hasMissedMarker(position)', to: '' }],
   },
   {
     name: 'upper-bound-taken-for-lower',
@@ -901,7 +902,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A batch that was sent again during the upload of its first copy is appended twice to a diskless partition',
     edits: [
       {
-        file: LEADER_ROLE,
+        file: LEADER_APPENDS,
         from: "if (sequence.kind === 'duplicate')",
         to: "if (sequence.kind === 'duplicate' && this.#diskless === null)",
       },

@@ -111,7 +111,7 @@ export class MachineRunner<M extends Machine> {
       onDue: (timer) => this.#handle('timer', () => dueAgain(timer.fire(this.#nowMs()), timer)),
     })
     this.#stateEndOffset = options.partition.logEndOffset
-    this.#partition.addListener(this)
+    this.#partition.waiters.add(this)
   }
 
   begin(): void {
@@ -334,7 +334,7 @@ export class MachineRunner<M extends Machine> {
   end(end: RunnerEnd): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
-    this.#partition.removeListener(this)
+    this.#partition.waiters.remove(this)
     this.#deadlines.clear()
     for (const job of this.#work.values()) job.cancel()
     this.#work.clear()

@@ -75,7 +75,7 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
   const replayed: Replayed = { records: 0, bytes: 0 }
   let offset = partition.logStartOffset
   while (offset < endOffset && !signal.aborted) {
-    const lease = await partition.read({ offset, maxBytes: READ_BYTES_MAX, minOneBatch: true }, 'follower')
+    const lease = await partition.reads.read({ offset, maxBytes: READ_BYTES_MAX, minOneBatch: true }, 'follower')
     try {
       options.machine.highWatermarkMoved(partition.highWatermark)
       if (lease.bytes === 0) throw new ReplayError(`Cannot load from offset ${offset}: nothing is there`)
@@ -97,12 +97,12 @@ async function usable(partition: Partition, signal: AbortSignal): Promise<void> 
     if (partition.log.isUsable || partition.isOffline || signal.aborted) resolve()
   }
   const waiter: PartitionListener = { wake: look, changed: look }
-  partition.addListener(waiter)
+  partition.waiters.add(waiter)
   signal.addEventListener('abort', look)
   look()
   await promise
   signal.removeEventListener('abort', look)
-  partition.removeListener(waiter)
+  partition.waiters.remove(waiter)
 }
 
 interface Reading {

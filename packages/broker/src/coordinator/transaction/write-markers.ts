@@ -62,7 +62,7 @@ async function mark({ groups }: MarkingParts, partition: Partition, asked: Trans
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
   const result = partition.transactions.end(marker, -1)
   if (result.kind !== 'refused') return await result.whenSafe
-  if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.whenSafe()
+  if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenSafe()
   throw new ProtocolError(result.error)
 }
 

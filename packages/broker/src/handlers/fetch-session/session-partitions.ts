@@ -120,13 +120,13 @@ export class SessionPartition implements PartitionListener, StandingClaim {
     // The client may have removed it from the session during the read.
     if (this.#partition === null || this.#isListening || this.#isForgotten) return
     this.#isListening = true
-    this.#partition.addListener(this)
+    this.#partition.waiters.add(this)
   }
 
   leave(): void {
     if (!this.#isListening) return
     this.#isListening = false
-    this.#partition!.removeListener(this)
+    this.#partition!.waiters.remove(this)
   }
 
   forget(): void {

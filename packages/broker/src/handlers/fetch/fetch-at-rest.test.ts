@@ -64,7 +64,7 @@ test('a follower in a new epoch gets all values again, as it may have ignored th
   await fixture.append(10, 2)
   await fixture.fetch({ ...FOLLOWER, offset: 2 })
   const { fetch } = await atRest(fixture, { ...FOLLOWER, currentLeaderEpoch: 0 })
-  await fixture.partition.advanceLogStart(1)
+  await fixture.partition.logStart.advance(1)
   assert.equal((await fetch())!.logStartOffset, 1)
   await fixture.publish({ ...REPLICATED, leaderEpoch: 1, partitionEpoch: 1 })
   const anew = { namesNone: false, offset: 2, currentLeaderEpoch: 1 }
@@ -80,12 +80,12 @@ test('every change of a resting partition is in the next reply', async () => {
     change: (one: FetchFixture) => unknown,
     told: string,
   ][] = [
-    ['its start moves', LEADER, CONSUMER, ({ partition }) => partition.advanceLogStart(1), 'start 1'],
+    ['its start moves', LEADER, CONSUMER, ({ partition }) => partition.logStart.advance(1), 'start 1'],
     [
       'its start moves, to a follower',
       REPLICATED,
       FOLLOWER,
-      ({ partition }) => partition.advanceLogStart(1),
+      ({ partition }) => partition.logStart.advance(1),
       'start 1',
     ],
     ['a new epoch', LEADER, { ...CONSUMER, currentLeaderEpoch: 0 }, newEpoch, 'FENCED_LEADER_EPOCH'],

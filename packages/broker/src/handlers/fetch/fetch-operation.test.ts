@@ -173,7 +173,7 @@ test('records that are deleted while they are read from a file, or while the fet
     fixture.share.tryTake(usedBytes)
     const running = fixture.begin()
     await fixture.log.time.turn()
-    fixture.partition.advanceLogStart(1)
+    fixture.partition.logStart.advance(1)
     fixture.share.give(usedBytes)
     await fixture.log.time.settle()
     const { errorCode, records } = answerOf(running)!

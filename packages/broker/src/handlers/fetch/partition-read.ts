@@ -9,7 +9,8 @@ import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/reco
 import { EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
 import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
-import type { Partition, Reader } from '../../partition/partition.ts'
+import type { Partition } from '../../partition/partition.ts'
+import type { Reader } from '../../partition/partition-reads.ts'
 import type { DeletionBounds } from '../../partition/storage/removed-deletions.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
@@ -145,7 +146,7 @@ export function extendFetch(fetch: PartitionFetch, target: SessionPartition): vo
 
 function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPartition, bytesLeft: number): Reading {
   const { asked } = target
-  const isReadable = asked.fetchOffset < found.readableEnd(readerOf(fetch))
+  const isReadable = asked.fetchOffset < found.reads.readableEnd(readerOf(fetch))
   const wantedBytes = Math.min(asked.maxBytes, bytesLeft)
   const grant = (isReadable ? fetch.throttle?.grant(found, wantedBytes) : undefined) ?? wantedBytes
   const minOneBatch = fetch.isEmpty
@@ -159,7 +160,7 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
 
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
   try {
-    const lease = partition.read(read, readerOf(fetch))
+    const lease = partition.reads.read(read, readerOf(fetch))
     if (!(lease instanceof Promise)) return passEmptied(fetch, target, partition, { read, lease })
     const reading = lease.then((loaded) => checkedAgain(fetch, target, partition, { read, lease: loaded }))
     return reading.catch((error: unknown) => readFailed(fetch, target, partition, error))
@@ -212,7 +213,7 @@ function passEmptied(
   const lease = fetch.isFollower ? stored : forClients(stored)
   const offset = fetch.isFollower ? null : endOfEmptied(lease)
   const isMore =
-    offset !== null && offset < partition.readableEnd(readerOf(fetch)) && offset >= partition.logStartOffset
+    offset !== null && offset < partition.reads.readableEnd(readerOf(fetch)) && offset >= partition.logStartOffset
   if (!isMore) return withAborted(fetch, target, partition, { read, lease })
   lease.release()
   return readLog(fetch, target, partition, { ...read, offset })
@@ -229,7 +230,7 @@ function withAborted(
   if (!fetch.request.readCommitted || lease.parts.length === 0) return resultOf(fetch, target, partition, lease)
   try {
     const end = endOffsetOf(lease.parts.at(-1)!)
-    const found = partition.abortedTransactions(target.asked.fetchOffset, end)
+    const found = partition.reads.abortedTransactions(target.asked.fetchOffset, end)
     if (!(found instanceof Promise)) return resultOf(fetch, target, partition, lease, { aborted: found })
     return found
       .then((aborted) => withAbortedOf(fetch, target, partition, { ...loaded, aborted }))
@@ -294,10 +295,10 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   if (!mayRead || isNoFollower(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return storageError(fetch)
   // This replica was elected while it truncates its log. Its epochs and offsets are not valid until that is done.
-  if (!partition.log.isUsable || partition.isStartUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return null
-  return partition.hasRemovedDeletionsOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
+  return partition.leaderRole!.hasRemovedDeletionsOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
 }
 
 function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {

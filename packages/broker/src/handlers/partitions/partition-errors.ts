@@ -32,11 +32,11 @@ export function readError(partition: Partition, error: unknown): ErrorName {
   // Clients try again.
   if (error instanceof RemoteLogError) return 'REPLICA_NOT_AVAILABLE'
   if (error instanceof DiskError) {
-    partition.readFailed(error)
+    partition.reads.failed(error)
     return 'KAFKA_STORAGE_ERROR'
   }
   const isDamage = [CorruptLogError, RecordFormatError, DecompressionError].some((kind) => error instanceof kind)
   if (!isDamage) throw error
-  partition.readFailed(error as Error)
+  partition.reads.failed(error as Error)
   return 'CORRUPT_MESSAGE'
 }

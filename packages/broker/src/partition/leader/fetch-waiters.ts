@@ -13,6 +13,7 @@ export class FetchWaiters {
     return this.#waiters?.size ?? 0
   }
 
+  /** The waiter is called at every move of the high watermark until it is removed. */
   add(waiter: PartitionListener): void {
     this.#waiters ??= new Set()
     this.#waiters.add(waiter)

@@ -1,48 +1,27 @@
 /**
- * A partition that this broker leads: appends what producers send, moves the high watermark, and proposes changes of the
- * in-sync set. The role goes on over several leader epochs, as long as this broker leads in each of them. What the leader
- * knows about its followers is reset with each epoch (leader-term.ts).
+ * Replicates a partition that this broker leads: tracks the followers, moves the high watermark, completes the appends that wait for
+ * it, and proposes changes of the ISR. What is appended is up to leader-appends.ts.
  *
- * `append` is check-then-act without an `await`: leadership, sequence and offset are decided in one go, the bytes reach
- * the file at the end of the turn, and one sync then serves all batches that need one.
+ * The role goes on over several leader epochs, as long as this broker leads in each of them. What the leader knows about its followers
+ * is reset with each epoch (leader-term.ts).
  */
-
 import { assert } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import {
-  batchBaseOffset,
-  batchLastOffset,
-  batchLeaderEpoch,
-  batchProducerEpoch,
-  batchProducerId,
-  batchSize,
-} from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records/batch-builder.ts'
-import type { Scratch } from '@ottla/protocol/records/compression.ts'
+import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Log } from '../../log/log.ts'
-import type { ProducerStates, SequenceCheck } from '../../log/producers/producer-state.ts'
 import type { PartitionImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
 import type { WithProbes } from '../../probes/probes.ts'
-import type { DisklessRecords } from '../diskless/diskless-records.ts'
+import type { CopiedRange, RemovedDeletions, ReplicaProcess } from '../storage/removed-deletions.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
-import { type AppendRules, type BatchRefusal, refuse, type ValidBatch, validateBatch } from './batch-validation.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
+import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderTerm } from './leader-term.ts'
-import type {
-  AppendAnswer,
-  AppendRequest,
-  AppendResult,
-  FollowerProgress,
-  TransactionMarker,
-} from './partition-requests.ts'
-import { type TransactionGuard, TransactionGuards } from './transaction-guards.ts'
+import type { AppendRequest, FollowerProgress } from './partition-requests.ts'
 
 /** What the leader of a partition needs from the cluster. */
 export interface LeaderCluster extends WithProbes {
@@ -55,37 +34,22 @@ export interface LeaderCluster extends WithProbes {
   readonly lookAgainLater: (look: () => void) => void
 }
 
-export interface LeaderRules extends AppendRules {
-  /** The topic is the copy of one in another cluster (`mirror.link`), so it takes no records of producers. */
-  readonly isMirror: boolean
-  readonly minInSyncReplicas: number
-}
-
-export interface LeaderRoleOptions {
+export interface LeaderRoleOptions extends LeaderAppendsOptions {
   readonly topicId: Uuid
   readonly localBrokerId: number
   readonly image: PartitionImage
   readonly rules: LeaderRules
-  readonly log: Log
+  readonly removedDeletions: RemovedDeletions
   /** Where the partition begins: with tiered storage, that may be below the start of the log. */
   readonly logStartOffset: () => number
   readonly highWatermark: HighWatermark
   readonly fetches: FetchWaiters
   readonly cluster: LeaderCluster
-  readonly clock: Clock
   readonly timers: Timers
-  readonly scratch: Scratch
-  /** Null if the log has the records themselves. */
-  readonly diskless: DisklessRecords | null
-  /** Why nothing can be appended now; null if it can. */
-  readonly refusal: () => ErrorName | null
-  /** An abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
-  readonly onLostMarker: (producerId: number) => void
 }
 
-const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
-
 export class LeaderRole {
+  readonly appends: LeaderAppends
   readonly #topicId: Uuid
   readonly #localBrokerId: number
   readonly #log: Log
@@ -94,12 +58,8 @@ export class LeaderRole {
   readonly #fetches: FetchWaiters
   readonly #cluster: LeaderCluster
   readonly #clock: Clock
-  readonly #scratch: Scratch
-  readonly #diskless: DisklessRecords | null
-  readonly #refusal: () => ErrorName | null
-  readonly #onLostMarker: (producerId: number) => void
+  readonly #removedDeletions: RemovedDeletions
   readonly #acknowledgements: Acknowledgements
-  readonly #guards = new TransactionGuards()
   #image: PartitionImage
   #rules: LeaderRules
   #term: LeaderTerm
@@ -107,7 +67,6 @@ export class LeaderRole {
   #watchedWrite: Promise<void> | null = null
   /** This broker does not hold the partition any more. */
   #isResigned = false
-  /** Another broker leads. */
   #isOver = false
 
   /** The caller calls `advance` next. */
@@ -120,10 +79,8 @@ export class LeaderRole {
     this.#fetches = options.fetches
     this.#cluster = options.cluster
     this.#clock = options.clock
-    this.#scratch = options.scratch
-    this.#diskless = options.diskless
-    this.#refusal = options.refusal
-    this.#onLostMarker = options.onLostMarker
+    this.#removedDeletions = options.removedDeletions
+    this.appends = new LeaderAppends(this, options)
     this.#acknowledgements = new Acknowledgements(options)
     this.#image = options.image
     this.#rules = options.rules
@@ -214,211 +171,35 @@ export class LeaderRole {
     return this.#term.isUnderMinIsr(this.#rules.minInSyncReplicas)
   }
 
-  get rules(): AppendRules {
+  get rules(): LeaderRules {
     return this.#rules
+  }
+
+  get leaderEpoch(): number {
+    return this.#image.leaderEpoch
+  }
+
+  /** The end of the log when this leader epoch began. */
+  get epochStartOffset(): number {
+    return this.#term.epochStartOffset
+  }
+
+  /** Another broker leads. */
+  get isOver(): boolean {
+    return this.#isOver
   }
 
   get producersWaiting(): number {
     return this.#acknowledgements.count
   }
 
-  append(request: AppendRequest): AppendAnswer {
-    const refusal = this.#refusalOf(request)
-    if (refusal !== null) return refusal
-    const { buffer, at, end, inspection, acks } = request
-    const nowMs = this.#clock.wallMs()
-    const asked = { buffer, at, end, nowMs, scratch: this.#scratch, isInternal: acks === 'internal', inspection }
-    const verdict = validateBatch(asked, this.#rules)
-    if (verdict.kind === 'refused') return verdict
-    return this.#diskless === null
-      ? this.#appendValid(request, verdict, nowMs)
-      : this.#store(this.#diskless, request, verdict)
-  }
-
-  #refusalOf({ acks }: AppendRequest): BatchRefusal | null {
-    assert(!this.#isOver, 'Only the leader appends')
-    if (this.#rules.isMirror) return refuse('POLICY_VIOLATION', IS_MIRROR)
-    if (acks !== -1) return null
-    const isUnderMinIsr = this.isUnderMinIsr || this.#cluster.probes?.buggify('leader.not-enough-replicas')
-    return isUnderMinIsr ? refuse('NOT_ENOUGH_REPLICAS') : null
-  }
-
-  /** Appends a batch, or the reference to it. */
-  #appendValid(
-    request: AppendRequest,
-    { buffer: batch, at, logAppendTimeMs }: ValidBatch,
-    nowMs: number,
-  ): AppendResult {
-    const log = this.#log
-    const sequence = unlessFailing(() => log.checkSequence(batch, at, nowMs))
-    if (sequence === null) return refuse('KAFKA_STORAGE_ERROR')
-    if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
-    const producerId = batchProducerId(batch, at)
-    if (producerId >= 0) {
-      const guard = request.guard ?? null
-      const refusal = this.#guards.check(batch, at, { producers: log.producers, guard })
-      if (refusal !== null) return refuse(refusal)
-    }
-    // After the guards: Kafka checks the transaction before the sequence, and a duplicate before both.
-    if (sequence.kind === 'error') return refuse(sequence.error)
-    if (request.guard !== undefined) {
-      const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })
-      const ended = forgotten && this.appendMarker(forgotten, { acks: 'internal', timeoutMs: 0 })
-      if (ended?.kind === 'refused') return ended
-    }
-    const { leaderEpoch } = this.#image
-    const baseOffset = unlessFailing(() => log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs }))
-    // A full segment or a long turn makes the log use the disk at once, and that may fail.
-    if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
-    if (baseOffset === this.#term.epochStartOffset) this.#cluster.probes?.reach('leader.first-append')
-    if (request.guard !== undefined) this.#guards.begun(producerId, batchProducerEpoch(batch, at))
-    return { kind: 'appended', baseOffset, logAppendTimeMs, whenSafe: this.#whenSafe(request, baseOffset) }
-  }
-
-  /**
-   * Stores the records of a diskless partition, and then appends the reference to them. The log may have changed meanwhile, so everything
-   * but the records themselves is checked then: leadership, sequence, transaction.
-   */
-  #store(objects: DisklessRecords, request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch): AppendAnswer {
-    const { acks, timeoutMs, guard } = request
-    const { promise: result, resolve } = deferred<AppendResult>()
-    const append = (reference: Buffer): AppendResult => {
-      const error = this.#isOver || this.#isResigned ? 'NOT_LEADER_OR_FOLLOWER' : this.#refusal()
-      if (error !== null) return refuse(error)
-      const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, guard }
-      const refusal = this.#refusalOf(later)
-      if (refusal !== null) return refusal
-      const isEarly = unlessFailing(() => objects.isEarly(reference, this.#log.producers))
-      if (isEarly === null) return refuse('KAFKA_STORAGE_ERROR')
-      if (isEarly) return refuse('OUT_OF_ORDER_SEQUENCE_NUMBER')
-      return this.#appendValid(
-        later,
-        { kind: 'valid', buffer: reference, at: 0, logAppendTimeMs },
-        this.#clock.wallMs(),
-      )
-    }
-    const isTaken = objects.store({
-      bytes: buffer.subarray(at, at + batchSize(buffer, at)),
-      answer: (outcome) =>
-        resolve(outcome instanceof Error ? refuse('KAFKA_STORAGE_ERROR', outcome.message) : append(outcome)),
-    })
-    if (!isTaken) return refuse('KAFKA_STORAGE_ERROR', 'Too many records wait for the object store')
-    return { kind: 'storing', result, whenRoom: objects.whenRoom }
-  }
-
-  /**
-   * Appends a batch of the source cluster, with its offset and leader epoch. The caller has checked that it is whole. Refuses it with
-   * UNKNOWN_LEADER_EPOCH until the partition has a later leader epoch than the batch: see `Partition.isBehindCopy`.
-   */
-  appendMirrored(batch: Buffer): BatchRefusal | null {
-    const log = this.#log
-    if (!this.#rules.isMirror) return refuse('NOT_LEADER_OR_FOLLOWER')
-    if (batchLeaderEpoch(batch, 0) >= this.#image.leaderEpoch) return refuse('UNKNOWN_LEADER_EPOCH')
-    const baseOffset = batchBaseOffset(batch, 0)
-    const isBehindAll = baseOffset >= log.logEndOffset && batchLastOffset(batch, 0) >= baseOffset
-    if (!isBehindAll) return refuse('CORRUPT_MESSAGE')
-    unlessFailing(() => log.appendAsFollower(batch, 0))
-    return this.#appendedInternally(batch, baseOffset)
-  }
-
-  /** Aborts the transactions that are open in the mirror, and ends the copy: the records of this cluster come next. */
-  endMirror(): BatchRefusal | null {
-    const log = this.#log
-    if (!this.#rules.isMirror) return refuse('NOT_LEADER_OR_FOLLOWER')
-    const open = unlessFailing(() => log.producers.described().filter((one) => one.currentTxnFirstOffset >= 0))
-    if (open === null) return refuse('KAFKA_STORAGE_ERROR')
-    const timestampMs = this.#clock.wallMs()
-    const markers = open.map(({ producerId, producerEpoch, coordinatorEpoch }) =>
-      buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, timestampMs }),
-    )
-    for (const batch of [...markers, buildMirrorEndBatch({ topicId: this.#topicId, timestampMs })]) {
-      const place = { leaderEpoch: this.#image.leaderEpoch, appendTimeMs: timestampMs }
-      const baseOffset = unlessFailing(() => log.append(batch, 0, place))
-      const refusal = baseOffset === null ? refuse('KAFKA_STORAGE_ERROR') : this.#appendedInternally(batch, baseOffset)
-      if (refusal !== null) return refusal
-    }
-    return null
-  }
-
-  #appendedInternally(buffer: Buffer, baseOffset: number): BatchRefusal | null {
-    if (this.#log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
-    void this.#whenSafe({ buffer, at: 0, end: buffer.length, acks: 'internal', timeoutMs: 0 }, baseOffset)
-    return null
-  }
-
-  /** See `PartitionTransactions.guard`. */
-  guardTransaction(asked: TransactionGuard): TransactionGuard {
-    return this.#guards.take(asked)
-  }
-
-  /**
-   * Appends the marker that ends a producer's transaction here. A producer that has written nothing here gets one as well: its
-   * epoch is known from then on, and fences the producer before it.
-   */
-  appendMarker(
-    marker: TransactionMarker,
-    { acks, timeoutMs }: Pick<AppendRequest, 'acks' | 'timeoutMs'>,
-  ): AppendResult {
-    const log = this.#log
-    // The producer's batch was refused, so there is nothing to end.
-    if (this.#rules.isMirror)
-      return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1, whenSafe: null }
-    if (acks === -1 && this.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
-    const refusal = unlessFailing(() => markerError(log.producers, marker))
-    if (refusal === null) return refuse('KAFKA_STORAGE_ERROR')
-    if (refusal !== 'none') return refuse(refusal)
-    const { producerId, epoch: producerEpoch, coordinatorEpoch, outcome } = marker
-    const nowMs = this.#clock.wallMs()
-    const isCommit = outcome === 'commit'
-    const batch = buildEndTransactionBatch({
-      commit: isCommit,
-      producerId,
-      producerEpoch,
-      coordinatorEpoch,
-      timestampMs: nowMs,
-    })
-    const { leaderEpoch } = this.#image
-    const baseOffset = unlessFailing(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: nowMs }))
-    if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
-    this.#guards.ended(producerId, producerEpoch)
-    this.#cluster.probes?.reach('transaction.marker-appended')
-    const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs }
-    const whenSafe = this.#whenSafe(request, baseOffset)
-    if (marker.replacesLost === true) this.#onLostMarker(producerId)
-    // As if this were a retry, and a newer epoch had followed its first copy.
-    if (acks === -1 && this.#cluster.probes?.buggify('transaction.marker-rejected')) {
-      whenSafe?.catch(() => {})
-      return refuse('INVALID_PRODUCER_EPOCH')
-    }
-    return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe }
-  }
-
-  /**
-   * A producer has sent a batch again that is in the log: nothing is written, and the answer is the same as to the first
-   * copy.
-   */
-  #alreadyAppended(request: AppendRequest, batch: Extract<SequenceCheck, { kind: 'duplicate' }>): AppendResult {
-    const { acks, timeoutMs } = request
-    const whenWritten = acks === 1 && batch.lastOffset >= this.#log.writtenOffset ? this.#log.whenWritten() : null
-    return {
-      kind: 'appended',
-      baseOffset: batch.baseOffset,
-      logAppendTimeMs: this.#rules.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
-      whenSafe: acks === -1 ? this.#whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,
-    }
-  }
-
-  /** See `Partition.whenSafe`. */
-  whenAllIsSafe(timeoutMs: number): Promise<void> | null {
-    return this.#whenRepeatedIsSafe(this.#log.logEndOffset - 1, timeoutMs)
-  }
-
-  #whenRepeatedIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
+  /** When the records up to `lastOffset`, which are in the log already, are as safe as `acks=all` asks for; null if they are. */
+  whenRepeatedIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
     return this.#acknowledgements.whenRepeatedIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
   }
 
-  /** For a batch that was just appended. */
-  #whenSafe(request: AppendRequest, baseOffset: number): Promise<void> | null {
+  /** Must be called for each appended batch. Settles when it is as safe as its `acks` ask for; null if the sender does not wait. */
+  appended(request: AppendRequest, baseOffset: number): Promise<void> | null {
     // Without followers nothing depends on the write of a batch that is committed by its sync.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
     if (!isCommittedBySync || !this.#term.isAlone) this.#advanceWhenWritten()
@@ -531,6 +312,29 @@ export class LeaderRole {
     return term.syncedOffsetOf(replicaId) >= this.#highWatermark.offset || term.isJoining(replicaId, this.#joiningRules)
   }
 
+  /**
+   * Whether the follower must copy this log from its start: it may have records whose deletions were removed here before it got
+   * them. Replicas in sync and eligible leader replicas have all that is committed, and so all deletions. They must not begin anew:
+   * they may be elected at any time.
+   */
+  hasRemovedDeletionsOf(replica: ReplicaProcess, position: CopiedRange): boolean {
+    const { lastKnownElr = [] } = this.#image
+    if (isTrusted(this.#image, replica.replicaId)) return false
+    // The same holds for a replica in doubt that has lost nothing.
+    if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.#highWatermark.offset) return false
+    return this.#removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)
+  }
+
+  /**
+   * Whether a follower that is about to join the ISR has an open transaction that has ended in this log. Only then does the leader know
+   * which transactions are open at the follower's offset.
+   */
+  #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
+    if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedDeletions.endOffset) return false
+    if (fetchOffset < this.joinOffset) return false
+    return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
+  }
+
   /** In-sync followers that can serve a reader from this offset on, the best first. */
   followersWith(offset: number): number[] {
     return this.#term.followersWith(offset)
@@ -590,29 +394,7 @@ export class LeaderRole {
   }
 }
 
-/**
- * The marker that has to come before the first batch of the producer's transaction with this epoch; null if none has to. No coordinator
- * begins a transaction before all markers of the last one are written. So one that is still open has lost its marker, for example
- * to an unclean election. Its outcome is unknown here, and the marker of the next one must not decide it.
- */
-export function forgottenTransaction(
-  producers: ProducerStates,
-  { producerId, epoch }: Pick<TransactionMarker, 'producerId' | 'epoch'>,
-): TransactionMarker | null {
-  const known = producers.epochsOf(producerId)
-  const isForgotten = producers.isInTransaction(producerId) && known.epoch < epoch
-  return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0, replacesLost: true } : null
-}
-
-/** Kafka's rules for markers: see KIP-890 for version 2, in which a marker has an epoch of its own. */
-function markerError(
-  producers: ProducerStates,
-  { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,
-): 'none' | 'INVALID_PRODUCER_EPOCH' | 'TRANSACTION_COORDINATOR_FENCED' {
-  const known = producers.epochsOf(producerId)
-  // A marker that was written already, and whose answer was lost, is written again: it ends nothing.
-  const isRepeated = epoch === known.epoch && !producers.isInTransaction(producerId)
-  const isOld = version >= 2 ? epoch <= known.epoch && !isRepeated : epoch < known.epoch
-  if (isOld || epoch < 0) return 'INVALID_PRODUCER_EPOCH'
-  return coordinatorEpoch < known.coordinatorEpoch ? 'TRANSACTION_COORDINATOR_FENCED' : 'none'
+/** Whether the replica is in the ISR or the ELR, and so has all committed records. */
+export function isTrusted({ isr, elr = [] }: PartitionImage, brokerId: number): boolean {
+  return isr.includes(brokerId) || elr.includes(brokerId)
 }

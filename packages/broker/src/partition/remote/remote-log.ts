@@ -232,7 +232,7 @@ export class RemoteLog implements RemoteRecords {
     const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
     this.assertLeads(leaderEpoch)
     // This replica may not know yet how far retention has come.
-    if (hasChapters && !isWhole) partition.remoteStartsAt(listed[0]!.startOffset)
+    if (hasChapters && !isWhole) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
     const startOffset = stored?.manifest.startOffset ?? 0
     let segments = await this.#repair.withRecovered(isWhole ? shared : [], {
@@ -244,8 +244,8 @@ export class RemoteLog implements RemoteRecords {
     const view = this.#viewOf(stored, { segments, leaderEpoch })
     // Also if the store takes no writes now: retention goes on from there. An earlier leader may have deleted records that the local log
     // still has: then the partition starts there only until local retention removes them.
-    if (segments.length > 0) partition.remoteStartsAt(segments[0]!.startOffset)
-    else if (isWhole || partition.knownStartOffset === null) partition.remoteStartsAt(log.logStartOffset)
+    if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
+    else if (isWhole || partition.knownStartOffset === null) partition.logStart.remoteStartsAt(log.logStartOffset)
     this.inheritedStartOffset = segments[0]?.startOffset ?? partition.logStartOffset
     try {
       this.#assertNoGap(segments)

@@ -44,9 +44,11 @@ export interface TieredPartition {
     readonly deletesRemote: boolean
     readonly retention: RetentionRules
   }
-  /** The records in the object store begin there. Does nothing if the partition begins later. */
-  remoteStartsAt(offset: number): void
-  readFailed(error: Error): void
+  readonly logStart: {
+    /** The records in the object store begin there. Does nothing if the partition begins later. */
+    remoteStartsAt(offset: number): void
+  }
+  readonly reads: { failed(error: Error): void }
   /** The object store knows this leader epoch already. If this broker leads, the controller raises the epoch of the partition above it. */
   needsEpochAbove(epoch: number): void
   /** Null while another broker leads. */

@@ -67,8 +67,8 @@ async function leader(
     knownStartOffset: 0,
     lowWatermark: Number.POSITIVE_INFINITY,
     leaderRole: null,
-    remoteStartsAt: () => {},
-    readFailed: () => {},
+    logStart: { remoteStartsAt: () => {} },
+    reads: { failed: () => {} },
     needsEpochAbove: () => {},
     beginBehind: async () => assert.fail('the log is there'),
   }

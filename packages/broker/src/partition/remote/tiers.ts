@@ -144,7 +144,7 @@ export class Tiers {
     const problem = new RemoteLogError(
       `Cannot read ${what} of "${topicName}-${index}": this broker has no object store; start it with remote.log.storage.system.enable=true`,
     )
-    this.#partition.readFailed(problem)
+    this.#partition.reads.failed(problem)
     throw problem
   }
 }

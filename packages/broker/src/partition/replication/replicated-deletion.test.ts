@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { PartitionListener } from '../leader/partition-requests.ts'
+import { FetchWaiters } from '../leader/fetch-waiters.ts'
 import { deletedEverywhere } from './replicated-deletion.ts'
 
 const TIMEOUT_MS = 30_000
@@ -12,19 +12,11 @@ class Leader {
   isOffline = false
   logStartOffset = 100
   lowWatermark = 50
-  readonly #waiters = new Set<PartitionListener>()
-
-  addListener(waiter: PartitionListener): void {
-    this.#waiters.add(waiter)
-  }
-
-  removeListener(waiter: PartitionListener): void {
-    this.#waiters.delete(waiter)
-  }
+  readonly waiters = new FetchWaiters()
 
   change(change: Partial<Leader>): void {
     Object.assign(this, change)
-    for (const waiter of this.#waiters) waiter.wake()
+    this.waiters.wake()
   }
 }
 

@@ -11,10 +11,7 @@ import type { Partition } from '../partition.ts'
 /** The partition does not change when a replica dies that is not in sync, so the state is checked again after this time. */
 const CHECK_AGAIN_MS = 500
 
-type Deleted = Pick<
-  Partition,
-  'isLeader' | 'isOffline' | 'logStartOffset' | 'lowWatermark' | 'addListener' | 'removeListener'
->
+type Deleted = Pick<Partition, 'isLeader' | 'isOffline' | 'logStartOffset' | 'lowWatermark' | 'waiters'>
 
 /**
  * Resolves with the low watermark once it has reached the requested offset. −1 requests the current log start. The low
@@ -39,7 +36,7 @@ export async function deletedEverywhere(
   }
   // Called when a follower reports a new offset, and when the partition changes.
   const waiter: PartitionListener = { isFollower: true, wake: check }
-  partition.addListener(waiter)
+  partition.waiters.add(waiter)
   const late = timers.after(timeoutMs, () => done.reject(new ProtocolError('REQUEST_TIMED_OUT')))
   const checkAgain = (): void => {
     again = timers.after(CHECK_AGAIN_MS, checkAgain)
@@ -53,6 +50,6 @@ export async function deletedEverywhere(
   } finally {
     late.cancel()
     again.cancel()
-    partition.removeListener(waiter)
+    partition.waiters.remove(waiter)
   }
 }

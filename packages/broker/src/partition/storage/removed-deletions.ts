@@ -16,10 +16,11 @@ export interface DeletionBounds {
 }
 
 /** How far a replica has copied the log; see `FetchPosition`. */
-interface CopiedRange {
+export interface CopiedRange {
   readonly fetchOffset: number
   readonly logStartOffset: number
   readonly cleanOffset: number
+  readonly firstOpenOffset?: number
 }
 
 export interface ReplicaProcess {

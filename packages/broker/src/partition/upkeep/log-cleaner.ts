@@ -301,7 +301,7 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
  * change of the set, so it is not due before the image shows the change.
  *
  * Deletions do not wait for an absent replica for ever. When it comes back behind some that are gone, its leader makes it copy the
- * partition from the start (`Partition.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
+ * partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
  * begin anew again and again.
  */
 function deletionsDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {

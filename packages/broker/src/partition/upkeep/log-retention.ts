@@ -184,8 +184,8 @@ export class LogRetention implements AsyncDisposable {
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
-        movable.map(({ partition: { topicName: topic, index: partition, hasRemoteStart }, offset }) => {
-          return { topic, partition, offset, hasRemoteStart }
+        movable.map(({ partition: { topicName: topic, index: partition, logStart }, offset }) => {
+          return { topic, partition, offset, hasRemoteStart: logStart.hasRemoteStart }
         }),
       )
     } catch (error) {
@@ -367,9 +367,9 @@ export class LogRetention implements AsyncDisposable {
       log.changes.canShrink && log.truncations === truncations && holds() && !this.#isStopped
     try {
       while (mayRemove()) {
-        const movesStart = partition.hasRemoteStart && !partition.isTiered
+        const movesStart = partition.logStart.hasRemoteStart && !partition.isTiered
         if (movesStart && !(await saveNextStart(held, { endOffset, mayRemove }))) break
-        const segment = await partition.removeOldestSegment(endOffset)
+        const segment = await partition.logStart.removeOldestSegment(endOffset)
         if (segment === null) break
         removed.push(segment)
       }
@@ -472,7 +472,7 @@ function moveStart(move: Move): void {
   const { partition, offset, moved } = move
   try {
     if (!isMovable(move)) throw new ProtocolError('NOT_LEADER_OR_FOLLOWER')
-    if (offset > partition.logStartOffset) partition.advanceLogStart(offset)
+    if (offset > partition.logStartOffset) partition.logStart.advance(offset)
     moved.resolve()
   } catch (error) {
     moved.reject(error)

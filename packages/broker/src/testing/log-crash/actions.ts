@@ -200,7 +200,7 @@ async function read(scene: Scene, model: LogModel): Promise<string> {
   const { logStartOffset: start, highWatermark } = partition
   const offset = start + random.below(Math.max(1, highWatermark - start + 1))
   const maxBytes = 1 + random.below(2000)
-  const lease = await orFailed(scene, model, () => partition.read({ offset, maxBytes, minOneBatch: true }))
+  const lease = await orFailed(scene, model, () => partition.reads.read({ offset, maxBytes, minOneBatch: true }))
   if (lease === null) return 'failed'
   // Retention has removed the segment, and the start of the log is about to move behind it.
   if (lease.bytes === 0 && offset < partition.log.retainedSegments[0]!.baseOffset) return 'it is being deleted'

@@ -95,7 +95,7 @@ async function readAll(process: LogProcess, partition: Partition): Promise<Buffe
   let offset = partition.logStartOffset
   while (offset < partition.highWatermark) {
     const request = { offset, maxBytes: 1 + random.below(3000), minOneBatch: true }
-    const lease = await process.until(Promise.resolve(partition.read(request)))
+    const lease = await process.until(Promise.resolve(partition.reads.read(request)))
     if (lease.bytes === 0) break
     for (const part of lease.parts) for (const batch of batchesIn(part)) found.push(Buffer.from(batch))
     lease.release()

@@ -1,0 +1,87 @@
+/**
+ * Reads the records of one partition, from its log or from the object store, as far as each kind of reader may see them. Leader and
+ * followers serve reads alike.
+ */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Log, ReadLease, TimestampOffset } from '../log/log.ts'
+import type { AbortedTransaction } from '../log/segment/transaction-index.ts'
+import type { ReadRequest } from './leader/partition-requests.ts'
+import type { Tiers } from './remote/tiers.ts'
+
+/** A `committed consumer` reads only below the last stable offset. */
+export type Reader = 'consumer' | 'committed consumer' | 'follower'
+
+interface ReadablePartition {
+  readonly topicName: string
+  readonly index: number
+  readonly log: Log
+  readonly highWatermark: number
+  readonly lastStableOffset: number
+  readonly isTiered: boolean
+  readonly logStart: { readonly tiers: Tiers | null }
+}
+
+/** See `Log`. */
+interface TimestampLookup {
+  offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
+  maxTimestampOffset(): Promise<TimestampOffset | null>
+}
+
+/** Between two log lines about failed reads. Otherwise a client that retries its fetch would fill the broker's log. */
+const FAILURE_INTERVAL_MS = 60_000
+
+export class PartitionReads {
+  readonly #partition: ReadablePartition
+  readonly #clock: Clock
+  readonly #logger: Logger
+  /** Null until a read has failed. */
+  #failureLoggedMs: number | null = null
+
+  constructor(partition: ReadablePartition, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+    this.#partition = partition
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** The end of the records that this reader may get. */
+  readableEnd(reader: Reader): number {
+    const partition = this.#partition
+    if (reader === 'follower') return partition.log.logEndOffset
+    return reader === 'consumer' ? partition.highWatermark : partition.lastStableOffset
+  }
+
+  /** Whole batches below `readableEnd`. The caller has checked that the offset is within the partition. */
+  read(request: ReadRequest, reader: Reader = 'consumer'): ReadLease | Promise<ReadLease> {
+    const { maxOffset = Infinity } = request
+    const read = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
+    const { tiers } = this.#partition.logStart
+    const isOwn = tiers === null || (reader === 'follower' && !tiers.isRemote(request.offset))
+    return isOwn ? this.#partition.log.read(read) : tiers.read(read)
+  }
+
+  /** As `Log.abortedTransactions`. */
+  abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
+    const { tiers } = this.#partition.logStart
+    return (tiers?.isRemote(from) ? tiers : this.#partition.log).abortedTransactions(from, to)
+  }
+
+  /** Finds records by their timestamps: in both tiers, if the partition has two. */
+  get timestamps(): TimestampLookup {
+    const { isTiered, logStart, log } = this.#partition
+    return isTiered ? logStart.tiers! : log
+  }
+
+  /** A read has found damage, or the disk has failed. */
+  failed(error: Error): void {
+    const nowMs = this.#clock.monotonicMs()
+    if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return
+    this.#failureLoggedMs = nowMs
+    const { topicName: topic, index: partition } = this.#partition
+    this.#logger.error('Cannot read records of a partition, so their consumers wait: look at the disk', {
+      topic,
+      partition,
+      error,
+    })
+  }
+}
