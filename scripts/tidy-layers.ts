@@ -1,7 +1,6 @@
 /**
  * Checks the allowed imports between packages, between the levels of the broker (ARCHITECTURE.md, layers), and between the rooms
- * of a folder. Imports of types count too. Also finds cycles of imports. There, imports of types do not count, because Node does
- * not load them.
+ * of a folder. Also finds cycles of imports. Imports of types count in both.
  */
 import { type Finding, finding, importsOf, ownPath, type SourceUnit } from './tidy-source.ts'
 
@@ -281,9 +280,9 @@ function cycleFindings(units: readonly SourceUnit[]): Finding[] {
   const findings: Finding[] = []
   const visit = (unit: SourceUnit, way: readonly string[]): void => {
     if (done.has(unit.path)) return
-    for (const { specifier, node, isErased } of importsOf(unit)) {
+    for (const { specifier, node } of importsOf(unit)) {
       const target = byPath.get(ownPath(unit, specifier) ?? '')
-      if (target === undefined || isErased) continue
+      if (target === undefined) continue
       const start = [...way, unit.path].indexOf(target.path)
       if (start < 0) visit(target, [...way, unit.path])
       else findings.push(cycle(unit, node, [...way, unit.path].slice(start)))

@@ -124,15 +124,33 @@ describe('layers', () => {
     assert.deepEqual(lines, ['1 layers', '2 layers', '3 layers', '4 layers', '5 layers'])
   })
 
-  test('files that load each other in a circle are found once, and types make no circle', () => {
+  test('files that import each other in a circle are found once', () => {
     const files = {
       'packages/base/src/a.ts': "import { b } from './b.ts'\n",
       'packages/base/src/b.ts': "export { c } from './c.ts'\n",
       'packages/base/src/c.ts': "import { a } from './a.ts'\n",
-      'packages/base/src/d.ts': "import type { E } from './e.ts'\n",
-      'packages/base/src/e.ts': "import { d } from './d.ts'\n",
     }
     assert.deepEqual(findingsOf(files), ['packages/base/src/c.ts:1 cycle'])
+  })
+
+  test('types and lazy imports close a circle too', () => {
+    for (const back of [
+      "import type { A } from './a.ts'",
+      "export type { A } from './a.ts'",
+      "export type A = import('./a.ts').A",
+      "export const load = () => import('./a.ts')",
+    ]) {
+      const files = { 'packages/base/src/a.ts': "import { b } from './b.ts'\n", 'packages/base/src/b.ts': `${back}\n` }
+      assert.deepEqual(findingsOf(files), ['packages/base/src/b.ts:1 cycle'], back)
+    }
+  })
+
+  test('a circle through two packages is found', () => {
+    const files = {
+      'packages/base/src/a.ts': "import type { B } from '@ottla/protocol/b.ts'\n",
+      'packages/protocol/src/b.ts': "import type { A } from '@ottla/base/a.ts'\n",
+    }
+    assert.deepEqual(findingsOf(files), ['packages/base/src/a.ts:1 layers', 'packages/protocol/src/b.ts:1 cycle'])
   })
 })
 

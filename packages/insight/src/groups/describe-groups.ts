@@ -4,10 +4,9 @@ import { describeShareRecords } from '@ottla/client/admin/share-records.ts'
 import { describeGroups, type GroupDescription, listGroups } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { ANSWER_MS_MAX } from '../cluster/log-directories.ts'
-import type { Access } from '../cluster-memory.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Group, GroupSummary, RecordsInFlight } from '../views.ts'
-import { type AskedGroup, GROUP_MS_MAX, groupLags, type PartitionLag } from './group-lag.ts'
+import { type AskedGroup, GROUP_MS_MAX, type GroupAccess, groupLags, type PartitionLag } from './group-lag.ts'
 import { groupVerdict } from './verdict.ts'
 
 /** With more groups the list has names and states only. */
@@ -15,11 +14,11 @@ export const FIGURES_MAX = 100
 
 const PROTOCOLS = ['classic', 'consumer', 'share', 'streams'] as const
 
-export async function summaries({ client, memory }: Access): Promise<GroupSummary[]> {
+export async function summaries({ client, memory }: GroupAccess): Promise<GroupSummary[]> {
   return await memory.shared('groups', () => listed({ client, memory }))
 }
 
-async function listed({ client, memory }: Access): Promise<GroupSummary[]> {
+async function listed({ client, memory }: GroupAccess): Promise<GroupSummary[]> {
   const groups = await withoutFigures(client)
   if (groups.length > FIGURES_MAX) return groups
   const names = groups.map(({ name }) => name)
@@ -38,7 +37,7 @@ export async function withoutFigures(client: Client, options: { signal?: AbortSi
 }
 
 /** Left out are groups that do not exist, and those that do not answer: they do not hold up the others. */
-export async function figures(access: Access, names: readonly string[]): Promise<GroupSummary[]> {
+export async function figures(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
   const described = await inParallel(names, async (name) => {
     const answer = describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
     return await answer.then(([group]) => group!).catch(() => null)
@@ -60,7 +59,7 @@ function askedOf({ groupId: name, members, type }: GroupDescription): AskedGroup
   return { name, hasMembers: members.length > 0, commits: type !== 'share' }
 }
 
-export async function describe(access: Access, name: string): Promise<Group> {
+export async function describe(access: GroupAccess, name: string): Promise<Group> {
   const [group] = await describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
   if (group?.error) throw group.error
   const [allLags, inFlight] = await Promise.all([
@@ -90,7 +89,7 @@ export async function describe(access: Access, name: string): Promise<Group> {
 }
 
 /** By partition and topic. */
-async function recordsInFlight({ client }: Access, name: string): Promise<ReadonlyMap<string, RecordsInFlight>> {
+async function recordsInFlight({ client }: GroupAccess, name: string): Promise<ReadonlyMap<string, RecordsInFlight>> {
   const records = await describeShareRecords(client, name, { timeoutMs: GROUP_MS_MAX })
   return new Map(records.map(({ topic, partition, ...counts }) => [`${partition} ${topic}`, counts]))
 }

@@ -1,9 +1,11 @@
 /** Computes the lag of groups in records and in seconds, with a verdict for each partition. */
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Access } from '../cluster-memory.ts'
+import type { Client } from '@ottla/client/client.ts'
 import { inParallel } from '../in-parallel.ts'
-import { type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
+import { type CommitHistory, type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
+import type { PastEnds } from './past-ends.ts'
+import type { RecordTimes } from './record-times.ts'
 import { type PartitionProgress, verdictOf } from './verdict.ts'
 
 const MINUTE_MS = 60_000
@@ -14,6 +16,17 @@ export const GROUP_MS_MAX = 5_000
 
 /** Partitions of groups that are judged at once. */
 const ROWS_MAX = 2_000
+
+/** The part of a user's `Access` that groups are read with: see cluster-memory.ts. */
+export interface GroupAccess {
+  readonly client: Client
+  readonly memory: {
+    readonly commits: CommitHistory
+    readonly recordTimes: RecordTimes
+    readonly pastEnds: PastEnds
+    shared<T>(name: string, compute: () => Promise<T>): Promise<T>
+  }
+}
 
 export interface PartitionLag {
   readonly group: string
@@ -40,7 +53,7 @@ export interface AskedGroup {
 
 /** By group. Those whose offsets cannot be read have the error instead: nobody may take them for groups without lag. */
 export async function groupLags(
-  access: Access,
+  access: GroupAccess,
   groups: readonly AskedGroup[],
 ): Promise<ReadonlyMap<string, readonly PartitionLag[] | Error>> {
   const committed = await inParallel(groups, async ({ name, hasMembers, commits }) => {
@@ -87,7 +100,7 @@ interface CommittedRow {
   readonly lag: number | null
 }
 
-async function judged({ client, memory }: Access, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
+async function judged({ client, memory }: GroupAccess, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
   const waiting = rows.filter(({ lag }) => lag !== null && lag !== 0)
   const committing = waiting.filter(({ commits }) => commits)
   const late = waiting.filter(({ lag }) => lag! > 0)
@@ -172,7 +185,7 @@ interface Trended {
 
 /** Looks at all partitions of a group that is behind: while one is read, others wait. */
 async function trends(
-  { client, memory }: Access,
+  { client, memory }: GroupAccess,
   { rows, history, nowMs }: Trended,
 ): Promise<ReadonlyMap<CommittedRow, number>> {
   const behind = new Set(rows.flatMap(({ group, lag }) => ((lag ?? 0) > 0 ? [group] : [])))

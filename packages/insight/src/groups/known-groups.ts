@@ -3,9 +3,9 @@
  * for the ones that nobody has asked for the longest time. So a look costs the same with any number of groups.
  */
 import type { Client } from '@ottla/client/client.ts'
-import type { Access } from '../cluster-memory.ts'
 import type { GroupSummary, GroupsBehind } from '../views.ts'
 import { FIGURES_MAX, figures, isJudged, withoutFigures } from './describe-groups.ts'
+import type { GroupAccess } from './group-lag.ts'
 
 const FURTHEST_SHOWN = 5
 const FURTHEST_ASKED = 20
@@ -32,7 +32,7 @@ export class KnownGroups {
   }
 
   /** Asks for the figures of so many groups, of these at first. */
-  async ask(access: Access, { first, count }: { first: readonly string[]; count: number }): Promise<void> {
+  async ask(access: GroupAccess, { first, count }: { first: readonly string[]; count: number }): Promise<void> {
     const wanted = first.filter((name) => this.#groups.has(name))
     const names = [...new Set([...wanted, ...this.#groups.keys()])].slice(0, count)
     const found = new Map((await figures(access, names)).map((group) => [group.name, group]))
@@ -47,7 +47,7 @@ export class KnownGroups {
   }
 
   /** Which groups do not keep up. */
-  async look(access: Access): Promise<GroupsBehind> {
+  async look(access: GroupAccess): Promise<GroupsBehind> {
     await this.list(access.client)
     const late = this.#byLag().filter(({ lag }) => (lag ?? 0) > 0)
     await this.ask(access, { first: late.slice(0, FURTHEST_ASKED).map(({ name }) => name), count: FIGURES_MAX })
