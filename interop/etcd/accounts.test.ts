@@ -4,8 +4,8 @@ import { type TestContext, test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import type { EtcdChannel } from '@ottla/broker/metadata/store/etcd/etcd-channel.ts'
 import { EtcdError, GRPC_CODE } from '@ottla/broker/metadata/store/etcd/etcd-errors.ts'
-import { COMPACT, type Method, RANGE, STATUS, WATCH } from '@ottla/broker/metadata/store/etcd/etcd-messages.ts'
-import type { Table } from '@ottla/broker/metadata/store/etcd/protobuf.ts'
+import { COMPACT, RANGE, STATUS, WATCH } from '@ottla/broker/metadata/store/etcd/etcd-messages.ts'
+import type { Method } from '@ottla/broker/metadata/store/etcd/grpc-schema.ts'
 import { EtcdStore } from '@ottla/broker/metadata/store/etcd-store.ts'
 import { type MetadataStore, StoreBroken, StoreUnavailable } from '@ottla/broker/metadata/store/metadata-store.ts'
 import { needs } from '../debian.ts'
@@ -65,7 +65,7 @@ test(
 async function openWhereRefused(
   t: TestContext,
   options: StoreOptions,
-  refused: readonly Method<Table, Table>[],
+  refused: readonly Method<never, unknown>[],
 ): Promise<EtcdStore> {
   const channel = await openChannel(options.addresses)
   const { ask } = channel

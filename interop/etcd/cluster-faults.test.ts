@@ -5,6 +5,7 @@ import { systemClock } from '@ottla/base/time/clock.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { NO_CONTROLLER } from '@ottla/broker/metadata/image/metadata-image.ts'
 import { ALARM, COMPACT, RANGE } from '@ottla/broker/metadata/store/etcd/etcd-messages.ts'
+import { GrpcSchema } from '@ottla/broker/metadata/store/etcd/grpc-schema.ts'
 import { ask } from '@ottla/client/admin/call.ts'
 import { createTopics, describeTopics } from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
@@ -20,12 +21,9 @@ import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 120_000 }
 const TIMEOUT = { timeoutMs: 5_000 }
-const DEFRAGMENT = { path: '/etcdserverpb.Maintenance/Defragment', request: {}, response: {} } as const
-const DISARM = {
-  path: '/etcdserverpb.Maintenance/Alarm',
-  request: { action: [1, 'int'], memberId: [2, 'id'], alarm: [3, 'int'] },
-  response: {},
-} as const
+const DEFRAGMENT = new GrpcSchema(
+  'package etcdserverpb; service Maintenance { rpc Defragment(Empty) returns (Empty); } message Empty {}',
+).method('Maintenance/Defragment')
 const TOPIC = 'kept'
 const ALL = [1, 2, 3]
 const SESSION_MS = 2_000
@@ -199,8 +197,8 @@ async function makeRoom(etcd: EtcdMember): Promise<void> {
   await compactAll(etcd)
   using channel = await openChannel([etcd.address])
   await channel.ask(DEFRAGMENT, {}, TIMEOUT)
-  const { alarms } = await channel.ask(ALARM, {}, TIMEOUT)
-  for (const { memberId, alarm } of alarms) await channel.ask(DISARM, { action: 2, memberId, alarm }, TIMEOUT)
+  const { alarms } = await channel.ask(ALARM, { action: 0 }, TIMEOUT)
+  for (const { memberId, alarm } of alarms) await channel.ask(ALARM, { action: 2, memberId, alarm }, TIMEOUT)
 }
 
 async function compactAll(etcd: EtcdMember): Promise<void> {

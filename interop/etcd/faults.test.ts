@@ -4,8 +4,7 @@ import dns from 'node:dns'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { ALARM_CORRUPT, COMPACT, type Method, RANGE } from '@ottla/broker/metadata/store/etcd/etcd-messages.ts'
-import type { Table } from '@ottla/broker/metadata/store/etcd/protobuf.ts'
+import { ALARM, ALARM_CORRUPT, COMPACT, RANGE } from '@ottla/broker/metadata/store/etcd/etcd-messages.ts'
 import { StoreUnavailable, type WatchEvent } from '@ottla/broker/metadata/store/metadata-store.ts'
 import { needs } from '../debian.ts'
 import { EtcdMember, startEtcd } from './etcd-process.ts'
@@ -130,11 +129,6 @@ test(
   },
 )
 
-const ALARM = {
-  path: '/etcdserverpb.Maintenance/Alarm',
-  request: { action: [1, 'int'], memberId: [2, 'id'], alarm: [3, 'int'] },
-  response: {},
-} as const satisfies Method<Table, Table>
 const [RAISE, CLEAR] = [1, 2]
 
 test(

@@ -30,7 +30,6 @@ import * as api from './etcd/etcd-messages.ts'
 import { isCompacted, REQUEST_MS_MAX, Requests } from './etcd/etcd-requests.ts'
 import { type GuardedWatchOptions, guardedWatch } from './etcd/guarded-watch.ts'
 import { Leases } from './etcd/leases.ts'
-import type { Write } from './etcd/protobuf.ts'
 import { Refusals } from './etcd/refusals.ts'
 import { Level } from './etcd/revisions.ts'
 import {
@@ -240,7 +239,7 @@ export class EtcdStore implements MetadataStore {
     return revision
   }
 
-  #transaction(request: CommitRequest, leaseId: bigint): Write<(typeof api.TXN)['request']> {
+  #transaction(request: CommitRequest, leaseId: bigint): api.TxnRequest {
     const compare = request.ifRevision.map(({ key, revision }) => equals(this.#root + key, revision))
     if (request.lease !== undefined) compare.push(equals(this.#leaseKey(leaseId), request.lease.epoch))
     const puts = request.puts.map(({ key, value }) => ({ put: { key: this.#root + key, value, lease: leaseId } }))
@@ -258,7 +257,7 @@ export class EtcdStore implements MetadataStore {
     return `${this.#root}${LEASES}/${id.toString(16)}`
   }
 
-  async #transact(transaction: Write<(typeof api.TXN)['request']>): Promise<CommitOutcome | 'lease gone'> {
+  async #transact(transaction: api.TxnRequest): Promise<CommitOutcome | 'lease gone'> {
     try {
       const { succeeded, header } = await this.#requests.transact(transaction)
       this.#refusals.transacted()

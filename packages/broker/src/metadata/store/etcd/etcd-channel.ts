@@ -10,9 +10,8 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import { StoreUnavailable } from '../metadata-store.ts'
 import { type EtcdConnection, type EtcdStream, openConnection } from './etcd-connection.ts'
 import { EtcdError } from './etcd-errors.ts'
-import type { Method } from './etcd-messages.ts'
+import type { Method } from './grpc-schema.ts'
 import type { TlsFiles } from './pem-files.ts'
-import type { Read, Table, Write } from './protobuf.ts'
 import { type Account, SignIn, type Token } from './sign-in.ts'
 
 export interface ChannelOptions {
@@ -63,11 +62,11 @@ export class EtcdChannel implements Disposable {
    * Sends a request that may be repeated. Rejects with StoreUnavailable, or with the EtcdError of a definite refusal. If
    * `accept` throws a transient EtcdError, the answer is dropped and the request repeated.
    */
-  ask<Request extends Table, Response extends Table>(
+  ask<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
-    options: RequestOptions & { readonly accept?: (answer: Read<Response>) => void },
-  ): Promise<Read<Response>> {
+    request: Request,
+    options: RequestOptions & { readonly accept?: (answer: Response) => void },
+  ): Promise<Response> {
     const { signal, accept } = options
     return this.#untilAnswered(options, async (connection, leftMs) => {
       const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
@@ -82,11 +81,11 @@ export class EtcdChannel implements Disposable {
    * Sends a request that must not be repeated. Rejects with StoreUnavailable if it was not sent, and otherwise with EtcdError.
    * A transient EtcdError means that the request may have been carried out.
    */
-  async tell<Request extends Table, Response extends Table>(
+  async tell<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
+    request: Request,
     options: RequestOptions,
-  ): Promise<Read<Response>> {
+  ): Promise<Response> {
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     const { connection } = await this.#connected(options)
@@ -106,11 +105,11 @@ export class EtcdChannel implements Disposable {
    * A stream from a member with an established connection. `leave` sends the next request to another member. `signOut` drops
    * the token of this stream, so that the next request signs in again.
    */
-  async stream<Request extends Table, Response extends Table>(
+  async stream<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
+    request: Request,
     options: RequestOptions,
-  ): Promise<{ messages: EtcdStream<Read<Response>>; endpoint: string; leave: () => void; signOut: () => void }> {
+  ): Promise<{ messages: EtcdStream<Response>; endpoint: string; leave: () => void; signOut: () => void }> {
     const { connection, token } = await this.#connected(options)
     const messages = connection.stream(method, request, { token })
     const signOut = () => this.#signIn.forget(token)
@@ -118,11 +117,11 @@ export class EtcdChannel implements Disposable {
   }
 
   /** Sends one message over a streaming method, and returns the first answer. May be repeated. */
-  exchange<Request extends Table, Response extends Table>(
+  exchange<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
+    request: Request,
     options: RequestOptions,
-  ): Promise<Read<Response>> {
+  ): Promise<Response> {
     return this.#untilAnswered(options, (connection, leftMs) => {
       const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
       return this.#signIn.send(connection, async (token) => {

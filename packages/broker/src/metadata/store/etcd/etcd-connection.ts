@@ -8,9 +8,9 @@ import type { ChannelCredentials, Client, Metadata } from '@grpc/grpc-js'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
-import { type Method, STATUS } from './etcd-messages.ts'
+import { STATUS } from './etcd-messages.ts'
+import type { Method } from './grpc-schema.ts'
 import { PemFiles, type TlsFiles } from './pem-files.ts'
-import { decode, encode, type Read, type Table, type Write } from './protobuf.ts'
 
 type Grpc = typeof import('@grpc/grpc-js')
 
@@ -98,17 +98,17 @@ export class EtcdConnection {
   }
 
   /** Rejects with EtcdError, or with the signal's reason. */
-  async call<Request extends Table, Response extends Table>(
+  async call<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
+    request: Request,
     { timeoutMs, token, signal }: CallOptions,
-  ): Promise<Read<Response>> {
+  ): Promise<Response> {
     signal?.throwIfAborted()
-    const done = deferred<Read<Response>>()
+    const done = deferred<Response>()
     const call = this.#client.makeUnaryRequest(
       method.path,
-      (message: Write<Request>) => encode(method.request, message),
-      (bytes) => decode(method.response, bytes),
+      method.encode,
+      method.decode,
       request,
       this.#metadata(token),
       { deadline: this.#deadline(timeoutMs) },
@@ -123,18 +123,18 @@ export class EtcdConnection {
   }
 
   /** Sends one message and leaves the stream open for answers. */
-  stream<Request extends Table, Response extends Table>(
+  stream<Request, Response>(
     method: Method<Request, Response>,
-    request: Write<Request>,
+    request: Request,
     { token, timeoutMs }: { token: string | null; timeoutMs?: number },
-  ): EtcdStream<Read<Response>> {
+  ): EtcdStream<Response> {
     const metadata = this.#metadata(token)
     // With this header a member that has lost its cluster ends the stream. Otherwise it would just send nothing.
     metadata.set('hasleader', 'true')
     const duplex = this.#client.makeBidiStreamRequest(
       method.path,
-      (message: Write<Request>) => encode(method.request, message),
-      (bytes) => decode(method.response, bytes),
+      method.encode,
+      method.decode,
       metadata,
       timeoutMs === undefined ? {} : { deadline: this.#deadline(timeoutMs) },
     )

@@ -1,135 +1,148 @@
 /**
- * The part of etcd's API (version 3.4 and later) that the metadata store uses: the methods, and their messages by field number.
- * Source: etcd's published `rpc.proto`, `kv.proto` and `auth.proto`. Fields that the store does not use are left out. Keys are
- * text here, and bytes in etcd.
+ * The part of etcd's API (version 3.4 and later) that the metadata store uses. The field numbers are those of etcd's `rpc.proto` and
+ * `kv.proto`; unused fields are left out. Some types differ from etcd's, with the same encoding: keys and values are strings, enums are
+ * `int32`, and lease IDs are `uint64`, so that all IDs are bigints (`grpc-schema.ts`).
  */
-import type { Table } from './protobuf.ts'
+import { GrpcSchema } from './grpc-schema.ts'
 
-export interface Method<Request extends Table, Response extends Table> {
-  readonly path: string
-  readonly request: Request
-  readonly response: Response
+const schema = new GrpcSchema(`
+  package etcdserverpb;
+
+  message Header { uint64 cluster_id = 1; int64 revision = 3; }
+  message HeaderOnly { Header header = 1; }
+  message KeyValue { string key = 1; int64 mod_revision = 3; string value = 5; }
+
+  service KV {
+    rpc Range(RangeRequest) returns (RangeResponse);
+    rpc Txn(TxnRequest) returns (TxnResponse);
+    rpc Compact(CompactRequest) returns (HeaderOnly);
+  }
+  message RangeRequest { string key = 1; bytes range_end = 2; int64 limit = 3; int64 revision = 4; bool count_only = 9; }
+  message RangeResponse { Header header = 1; repeated KeyValue kvs = 2; bool more = 3; }
+  message Compare { int32 result = 1; int32 target = 2; string key = 3; int64 mod_revision = 6; }
+  message Put { string key = 1; string value = 2; uint64 lease = 3; }
+  message DeleteRange { string key = 1; }
+  message Operation { Put put = 2; DeleteRange delete_range = 3; }
+  message TxnRequest { repeated Compare compare = 1; repeated Operation success = 2; }
+  message TxnResponse { Header header = 1; bool succeeded = 2; }
+  message CompactRequest { int64 revision = 1; }
+
+  service Watch { rpc Watch(stream WatchRequest) returns (stream WatchResponse); }
+  message WatchCreate { string key = 1; bytes range_end = 2; int64 start_revision = 3; bool progress_notify = 4; bool fragment = 8; }
+  message WatchRequest { WatchCreate create = 1; }
+  message Event { int32 type = 1; KeyValue kv = 2; }
+  message WatchResponse {
+    Header header = 1; bool created = 3; bool canceled = 4; int64 compact_revision = 5; string cancel_reason = 6;
+    bool fragment = 7; repeated Event events = 11;
+  }
+
+  service Lease {
+    rpc LeaseGrant(GrantRequest) returns (LeaseResponse);
+    rpc LeaseRevoke(LeaseRequest) returns (HeaderOnly);
+    rpc LeaseKeepAlive(stream LeaseRequest) returns (stream LeaseResponse);
+  }
+  message GrantRequest { int64 ttl_seconds = 1; }
+  message LeaseRequest { uint64 id = 1; }
+  message LeaseResponse { uint64 id = 2; int64 ttl_seconds = 3; }
+
+  service Maintenance {
+    rpc Alarm(AlarmRequest) returns (AlarmResponse);
+    rpc Status(StatusRequest) returns (StatusResponse);
+  }
+  message AlarmRequest { int32 action = 1; uint64 member_id = 2; int32 alarm = 3; }
+  message Alarm { uint64 member_id = 1; int32 alarm = 2; }
+  message AlarmResponse { repeated Alarm alarms = 2; }
+  message StatusRequest {}
+  message StatusResponse { string version = 2; }
+
+  service Auth { rpc Authenticate(AuthenticateRequest) returns (AuthenticateResponse); }
+  message AuthenticateRequest { string name = 1; string password = 2; }
+  message AuthenticateResponse { string token = 2; }
+`)
+
+interface WithHeader {
+  readonly header: { readonly clusterId: bigint; readonly revision: number } | null
 }
 
-const Header = {
-  clusterId: [1, 'id'],
-  memberId: [2, 'id'],
-  revision: [3, 'int'],
-} as const satisfies Table
+interface KeyValue {
+  readonly key: string
+  readonly modRevision: number
+  readonly value: string
+}
 
-const KeyValue = {
-  key: [1, 'text'],
-  createRevision: [2, 'int'],
-  modRevision: [3, 'int'],
-  version: [4, 'int'],
-  value: [5, 'text'],
-  lease: [6, 'id'],
-} as const satisfies Table
+interface KeyRange {
+  readonly key: string
+  readonly rangeEnd?: Uint8Array
+}
 
-const RangeRequest = {
-  key: [1, 'text'],
-  rangeEnd: [2, 'bytes'],
-  limit: [3, 'int'],
-  revision: [4, 'int'],
-  countOnly: [9, 'flag'],
-} as const satisfies Table
+export interface RangeRequest extends KeyRange {
+  readonly limit?: number
+  readonly revision?: number
+  readonly countOnly?: boolean
+}
 
-const RangeResponse = {
-  header: [1, Header],
-  kvs: [2, [KeyValue]],
-  more: [3, 'flag'],
-  count: [4, 'int'],
-} as const satisfies Table
+export interface RangeResponse extends WithHeader {
+  readonly kvs: readonly KeyValue[]
+  readonly more: boolean
+}
 
-const PutRequest = { key: [1, 'text'], value: [2, 'text'], lease: [3, 'id'] } as const satisfies Table
-const DeleteRangeRequest = { key: [1, 'text'] } as const satisfies Table
+export interface TxnRequest {
+  readonly compare: readonly { result: number; target: number; key: string; modRevision: number }[]
+  readonly success: readonly (
+    | { put: { key: string; value: string; lease: bigint } }
+    | { deleteRange: { key: string } }
+  )[]
+}
 
-const Compare = {
-  result: [1, 'int'],
-  target: [2, 'int'],
-  key: [3, 'text'],
-  modRevision: [6, 'int'],
-} as const satisfies Table
+export interface TxnResponse extends WithHeader {
+  readonly succeeded: boolean
+}
+
+interface WatchCreate extends KeyRange {
+  readonly startRevision?: number
+  readonly progressNotify?: boolean
+  readonly fragment?: boolean
+}
+
+export interface WatchResponse extends WithHeader {
+  readonly created: boolean
+  readonly canceled: boolean
+  readonly compactRevision: number
+  readonly cancelReason: string
+  readonly fragment: boolean
+  readonly events: readonly { readonly type: number; readonly kv: KeyValue | null }[]
+}
+
+interface LeaseResponse {
+  readonly id: bigint
+  readonly ttlSeconds: number
+}
+
+interface Alarm {
+  readonly memberId: bigint
+  readonly alarm: number
+}
+
 /** Values of `Compare`'s `result` and `target`. */
 export const COMPARE_EQUAL = 0
 export const COMPARE_MOD_REVISION = 2
-
-const RequestOp = {
-  put: [2, PutRequest],
-  deleteRange: [3, DeleteRangeRequest],
-} as const satisfies Table
-
-const TxnRequest = { compare: [1, [Compare]], success: [2, [RequestOp]] } as const satisfies Table
-const TxnResponse = { header: [1, Header], succeeded: [2, 'flag'] } as const satisfies Table
-
-export const RANGE = method('KV/Range', RangeRequest, RangeResponse)
-export const TXN = method('KV/Txn', TxnRequest, TxnResponse)
-export const COMPACT = method('KV/Compact', { revision: [1, 'int'] }, { header: [1, Header] })
-
-const WatchCreateRequest = {
-  key: [1, 'text'],
-  rangeEnd: [2, 'bytes'],
-  startRevision: [3, 'int'],
-  progressNotify: [4, 'flag'],
-  fragment: [8, 'flag'],
-} as const satisfies Table
-
-const Event = { type: [1, 'int'], kv: [2, KeyValue] } as const satisfies Table
 /** Of `Event`'s `type`. */
 export const EVENT_DELETE = 1
-
-const WatchResponse = {
-  header: [1, Header],
-  created: [3, 'flag'],
-  canceled: [4, 'flag'],
-  compactRevision: [5, 'int'],
-  cancelReason: [6, 'text'],
-  fragment: [7, 'flag'],
-  events: [11, [Event]],
-} as const satisfies Table
-
-export const WATCH = method('Watch/Watch', { create: [1, WatchCreateRequest] }, WatchResponse)
-
-export const LEASE_GRANT = method(
-  'Lease/LeaseGrant',
-  { ttlSeconds: [1, 'int'], id: [2, 'id'] },
-  { header: [1, Header], id: [2, 'id'], ttlSeconds: [3, 'int'], error: [4, 'text'] },
-)
-export const LEASE_REVOKE = method('Lease/LeaseRevoke', { id: [1, 'id'] }, { header: [1, Header] })
-/** A stream in both directions; one request and one answer are all that is used of it. */
-export const LEASE_KEEP_ALIVE = method(
-  'Lease/LeaseKeepAlive',
-  { id: [1, 'id'] },
-  { header: [1, Header], id: [2, 'id'], ttlSeconds: [3, 'int'] },
-)
-
-const AlarmMember = { memberId: [1, 'id'], alarm: [2, 'int'] } as const satisfies Table
-/** Of `AlarmMember`'s `alarm`. */
+/** Of `Alarm`'s `alarm`. */
 export const ALARM_NOSPACE = 1
 export const ALARM_CORRUPT = 2
-/** Asks with action GET (0), for all members and alarms. */
-export const ALARM = method(
+
+export const RANGE = schema.method<RangeRequest, RangeResponse>('KV/Range')
+export const TXN = schema.method<TxnRequest, TxnResponse>('KV/Txn')
+export const COMPACT = schema.method<{ revision: number }, WithHeader>('KV/Compact')
+export const WATCH = schema.method<{ create: WatchCreate }, WatchResponse>('Watch/Watch')
+export const LEASE_GRANT = schema.method<{ ttlSeconds: number }, LeaseResponse>('Lease/LeaseGrant')
+export const LEASE_REVOKE = schema.method<{ id: bigint }, WithHeader>('Lease/LeaseRevoke')
+/** A bidirectional stream, of which one request and one response are used. */
+export const LEASE_KEEP_ALIVE = schema.method<{ id: bigint }, LeaseResponse>('Lease/LeaseKeepAlive')
+/** Action 0 (GET) lists the alarms of all members. */
+export const ALARM = schema.method<{ action: number } & Partial<Alarm>, { alarms: readonly Alarm[] }>(
   'Maintenance/Alarm',
-  { action: [1, 'int'] },
-  { header: [1, Header], alarms: [2, [AlarmMember]] },
 )
-
-export const STATUS = method(
-  'Maintenance/Status',
-  {},
-  { header: [1, Header], version: [2, 'text'], dbBytes: [3, 'int'], leader: [4, 'id'], dbBytesInUse: [9, 'int'] },
-)
-
-export const AUTHENTICATE = method(
-  'Auth/Authenticate',
-  { name: [1, 'text'], password: [2, 'text'] },
-  { header: [1, Header], token: [2, 'text'] },
-)
-
-function method<const Request extends Table, const Response extends Table>(
-  name: string,
-  request: Request,
-  response: Response,
-): Method<Request, Response> {
-  return { path: `/etcdserverpb.${name}`, request, response }
-}
+export const STATUS = schema.method<object, { version: string }>('Maintenance/Status')
+export const AUTHENTICATE = schema.method<{ name: string; password: string }, { token: string }>('Auth/Authenticate')

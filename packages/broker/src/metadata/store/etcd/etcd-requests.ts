@@ -8,7 +8,7 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import type { EtcdChannel } from './etcd-channel.ts'
 import { EtcdError } from './etcd-errors.ts'
 import * as api from './etcd-messages.ts'
-import type { Read, Table, Write } from './protobuf.ts'
+import type { Method } from './grpc-schema.ts'
 import { type Level, Revisions, type Witness } from './revisions.ts'
 
 export interface RequestsOptions {
@@ -21,9 +21,6 @@ export interface RequestsOptions {
   /** Aborts when the store is disposed. Running requests then end without an answer. */
   readonly disposed: AbortSignal
 }
-
-type RangeRequest = Write<(typeof api.RANGE)['request']>
-type RangeResponse = Read<(typeof api.RANGE)['response']>
 
 /** The time limit of a request, including fail-over. */
 export const REQUEST_MS_MAX = 10_000
@@ -57,11 +54,11 @@ export class Requests {
   }
 
   /** Sends a request that may be repeated. */
-  ask<Request extends Table, Response extends Table>(
-    method: api.Method<Request, Response>,
-    request: Write<Request>,
-    options: { signal?: AbortSignal | undefined; accept?: (answer: Read<Response>) => void } = {},
-  ): Promise<Read<Response>> {
+  ask<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: { signal?: AbortSignal | undefined; accept?: (answer: Response) => void } = {},
+  ): Promise<Response> {
     const { channel, disposed } = this.#options
     const signal = options.signal === undefined ? disposed : AbortSignal.any([options.signal, disposed])
     return this.during(channel.ask(method, request, { ...options, timeoutMs: REQUEST_MS_MAX, signal }))
@@ -71,7 +68,7 @@ export class Requests {
    * A linearizable read: its header must show every revision that is known already. That is also true for a page of an older
    * revision.
    */
-  async range(request: RangeRequest, signal?: AbortSignal): Promise<RangeResponse> {
+  async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const answer = await this.#rangeOnce(request, signal)
     for (const { key, modRevision } of answer.kvs) this.#revisions.saw({ key, revision: modRevision })
     if (this.#revisions.isDoubted) await this.#confirm(signal)
@@ -102,7 +99,7 @@ export class Requests {
    * Rejects with a transient EtcdError if the transaction may have been carried out. After an outdated answer the transaction is
    * only sent when etcd has shown the newest known revision again.
    */
-  async transact(transaction: Write<(typeof api.TXN)['request']>): Promise<Read<(typeof api.TXN)['response']>> {
+  async transact(transaction: api.TxnRequest): Promise<api.TxnResponse> {
     const { channel, disposed } = this.#options
     if (this.#revisions.isDoubted) await this.revision()
     const known = this.heard.value
@@ -119,7 +116,7 @@ export class Requests {
     return running
   }
 
-  #rangeOnce(request: RangeRequest, signal?: AbortSignal): Promise<RangeResponse> {
+  #rangeOnce(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const known = this.heard.value
     return this.ask(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
   }

@@ -1,21 +1,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { WatchEvent } from '../metadata-store.ts'
-import { WATCH } from './etcd-messages.ts'
-import { readWatch, type WatchMessage } from './etcd-watch.ts'
-import { decode, encode, type Write } from './protobuf.ts'
+import { WATCH, type WatchResponse } from './etcd-messages.ts'
+import { readWatch } from './etcd-watch.ts'
 
-type Given = Write<(typeof WATCH)['response']>
+type Given = Partial<WatchResponse>
 
 const event = (key: string, modRevision: number, value = 'v') => ({
   type: 0,
   kv: { key: `/p/${key}`, value, modRevision },
 })
-const removed = (key: string, modRevision: number) => ({ type: 1, kv: { key: `/p/${key}`, modRevision } })
+const removed = (key: string, modRevision: number) => ({ type: 1, kv: { key: `/p/${key}`, value: '', modRevision } })
 const created: Given = { created: true }
 
-async function* sent(messages: readonly Given[]): AsyncIterable<WatchMessage> {
-  for (const message of messages) yield decode(WATCH.response, encode(WATCH.response, message))
+async function* sent(messages: readonly Given[]): AsyncIterable<WatchResponse> {
+  for (const message of messages) yield { ...WATCH.decode(Buffer.alloc(0)), ...message }
 }
 
 function read(messages: readonly Given[], reaches = true): Promise<WatchEvent[]> {
@@ -54,7 +53,7 @@ test('fragments of a message are joined before anything is told', async () => {
 })
 
 test('a revision of the store alone is told without changes, news of progress are not', async () => {
-  const events = await read([created, { header: { revision: 50 } }, { events: [event('~mark', 7)] }])
+  const events = await read([created, { header: { clusterId: 1n, revision: 50 } }, { events: [event('~mark', 7)] }])
   assert.deepEqual(events, [{ type: 'revision', revision: 7, changes: [] }])
 })
 

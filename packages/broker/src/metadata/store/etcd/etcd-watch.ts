@@ -8,11 +8,9 @@
 import { assert } from '@ottla/base/assert.ts'
 import type { Change, WatchEvent } from '../metadata-store.ts'
 import { EtcdError, GRPC_CODE, isAboutToken } from './etcd-errors.ts'
-import { EVENT_DELETE, type WATCH } from './etcd-messages.ts'
-import type { Read } from './protobuf.ts'
+import { EVENT_DELETE, type WatchResponse } from './etcd-messages.ts'
 
-export type WatchMessage = Read<(typeof WATCH)['response']>
-type Event = WatchMessage['events'][number]
+type Event = WatchResponse['events'][number]
 
 /** The events of one message with all its fragments: at most 1,000 revisions with at most 128 changes each. */
 const FRAGMENTED_EVENTS_MAX = 128_000
@@ -28,7 +26,7 @@ export interface ReadWatchOptions {
 }
 
 export async function* readWatch(
-  messages: AsyncIterable<WatchMessage>,
+  messages: AsyncIterable<WatchResponse>,
   { after, nameOf, endpoint, reachesBack }: ReadWatchOptions,
 ): AsyncIterable<WatchEvent> {
   let position = after

@@ -132,7 +132,7 @@ export class Revisions {
     const { clusterId, revision } = header ?? { clusterId: 0n, revision: 0 }
     this.#clusterId ??= clusterId
     if (clusterId !== this.#clusterId) {
-      const names = `${hex(this.#clusterId)} and ${hex(clusterId)}`
+      const names = `${this.#clusterId.toString(16)} and ${clusterId.toString(16)}`
       throw new StoreBroken(
         `Cannot go on: ${this.#options.endpoints} are members of different etcd clusters (${names}); correct metadata.store and start this broker again`,
       )
@@ -175,8 +175,4 @@ export class Revisions {
         'Was it put back from a backup? See docs/etcd.md before starting brokers again',
     )
   }
-}
-
-function hex(id: bigint): string {
-  return BigInt.asUintN(64, id).toString(16)
 }
