@@ -3,7 +3,7 @@
  * broker runs: etcd asks for them again after its restart, which may be years after the start of the broker. Files that cannot be
  * used, for example because they are still being written, change nothing.
  */
-import type { CertificateProvider } from '@grpc/grpc-js'
+import type { experimental } from '@grpc/grpc-js'
 import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
 import { refusalOf } from '@ottla/base/network/tls/secure-context.ts'
@@ -26,7 +26,7 @@ interface Contents {
 }
 
 /** gRPC reads the fields of an update for each connection. So getters are enough, and nothing has to watch the files. */
-export class PemFiles implements CertificateProvider {
+export class PemFiles implements experimental.CertificateProvider {
   readonly #files: TlsFiles
   readonly #disk: Pick<Disk, 'readFile'>
   #contents: Contents
@@ -53,11 +53,12 @@ export class PemFiles implements CertificateProvider {
     return Buffer.from(this.#newest().key!)
   }
 
-  addCaCertificateListener(listener: (update: PemFiles) => void): void {
-    listener(this)
+  /** gRPC's type requires a certificate, but it passes the field to Node, for which undefined means the default authorities. */
+  addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
+    listener(this as experimental.CaCertificateUpdate)
   }
 
-  addIdentityCertificateListener(listener: (update: PemFiles) => void): void {
+  addIdentityCertificateListener(listener: experimental.IdentityCertificateUpdateListener): void {
     listener(this)
   }
 
