@@ -7,7 +7,8 @@ import { TestProvider } from './test-provider.fixture.ts'
 const base64 = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url')
 
 test('a token counts if the key of the provider has signed it, with each algorithm', () => {
-  for (const algorithm of ['RS256', 'RS512', 'PS256', 'PS384', 'ES256', 'ES384', 'ES512', 'EdDSA']) {
+  const rsa = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512']
+  for (const algorithm of [...rsa, 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed448']) {
     const [provider, other] = [new TestProvider('one', algorithm), new TestProvider('one', algorithm)]
     const [key] = readKeySet(provider.keySet())
     const token = readToken(provider.token({ sub: 'ann' }))
@@ -16,7 +17,7 @@ test('a token counts if the key of the provider has signed it, with each algorit
     assert.equal(isSignedBy(readToken(other.token({ sub: 'ann' })), key!), false, algorithm)
     const [, , signature] = provider.token({ sub: 'ann' }).split('.')
     assert.equal(
-      isSignedBy(readToken(`${base64({ alg: algorithm })}.${base64({ sub: 'bob' })}.${signature}`), key!),
+      isSignedBy(readToken(`${base64({ alg: token.algorithm })}.${base64({ sub: 'bob' })}.${signature}`), key!),
       false,
     )
   }

@@ -2,6 +2,9 @@
  * Signed tokens (JSON Web Tokens, RFC 7519) and the keys that verify them (JSON Web Keys, RFC 7517), by Node's own crypto. Only
  * signatures with a public key count: never `none`, nor a secret that both sides know. The key decides which algorithms fit,
  * not the token.
+ *
+ * `jose` is not used: it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies only
+ * asynchronously, while each step of a SASL exchange is synchronous.
  */
 import { constants, createPublicKey, type JsonWebKeyInput, type KeyObject, verify } from 'node:crypto'
 

@@ -10,6 +10,7 @@ const KEYS: Readonly<Record<string, () => { publicKey: KeyObject; privateKey: Ke
   ES384: () => generateKeyPairSync('ec', { namedCurve: 'P-384' }),
   ES512: () => generateKeyPairSync('ec', { namedCurve: 'P-521' }),
   EdDSA: () => generateKeyPairSync('ed25519'),
+  Ed448: () => generateKeyPairSync('ed448'),
 }
 
 export class TestProvider {
@@ -19,7 +20,7 @@ export class TestProvider {
 
   constructor(keyId = 'one', algorithm = 'ES256') {
     this.#keyId = keyId
-    this.#algorithm = algorithm
+    this.#algorithm = algorithm === 'Ed448' ? 'EdDSA' : algorithm
     this.#keys = (KEYS[algorithm] ?? KEYS[algorithm.slice(0, 2)]!)()
   }
 
