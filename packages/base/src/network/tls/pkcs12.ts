@@ -1,6 +1,7 @@
 /**
  * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's own option `pfx` is not used: it would
- * also trust the certificates that only prove a server's identity.
+ * also trust the certificates that only prove a server's identity. Nor is `node-forge` or `pkijs`: only the operator's own files
+ * are parsed here, Node does all the cryptography, and either library is many times the size of this file and `der.ts`.
  *
  * The checksum of the file is not checked. A wrong password shows when the content is decrypted.
  */

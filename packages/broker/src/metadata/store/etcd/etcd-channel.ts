@@ -4,6 +4,9 @@
  *
  * A request that changes nothing is repeated at the next member until its time is up. A request that changes something is sent
  * once, to a member with an established connection. If the answer is lost, the caller must find out the outcome.
+ *
+ * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is retried, when its
+ * outcome counts as unknown, and when a lease counts as expired.
  */
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
