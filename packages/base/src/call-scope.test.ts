@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import { AsyncValue, CallScope } from './call-scope.ts'
 import { deferred } from './deferred.ts'
@@ -48,4 +49,22 @@ test('a value follows the code that has entered it, and no other', async () => {
     return current.value
   }
   assert.deepEqual([...(await Promise.all([enter('a'), enter('b')])), current.value], ['a', 'b', undefined])
+})
+
+test('a call stays inside when another one ends, and a later call is inside again', async () => {
+  const scope = new CallScope()
+  const gate = deferred<void>()
+  const call = (): Promise<boolean> => scope.run(() => gate.promise.then(() => scope.isInside))
+  const first = call()
+  await scope.run(() => {})
+  gate.resolve()
+  assert.deepEqual([await first, await call()], [true, true])
+})
+
+test('the storage of an idle scope and of a value after its last use is disabled', async (t) => {
+  const disable = t.mock.method(AsyncLocalStorage.prototype, 'disable')
+  await new CallScope().run(() => assert.equal(disable.mock.callCount(), 0))
+  assert.equal(disable.mock.callCount(), 1)
+  new AsyncValue().disable()
+  assert.equal(disable.mock.callCount(), 2)
 })

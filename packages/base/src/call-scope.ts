@@ -1,18 +1,23 @@
 /**
  * Tells whether code runs inside a call, directly or after any number of awaits, while the call has not ended. A function that
  * waits for the end of a call must know this: inside the call it would wait for itself. Uses `node:async_hooks`.
+ *
+ * Node 22 keeps each AsyncLocalStorage until it is disabled, and visits it for every promise of the process. So none stays enabled unused.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 
 export class CallScope {
   readonly #calls = new AsyncLocalStorage<{ isRunning: boolean }>()
+  #runningCount = 0
 
   async run<T>(call: () => T | Promise<T>): Promise<T> {
     const mine = { isRunning: true }
+    this.#runningCount++
     try {
       return await this.#calls.run(mine, call)
     } finally {
       mine.isRunning = false
+      if (--this.#runningCount === 0) this.#calls.disable()
     }
   }
 
@@ -22,7 +27,7 @@ export class CallScope {
   }
 }
 
-/** A value that follows the code through awaits and timers. For hot paths: it costs a fifth of a CallScope, and has no end. */
+/** A value that follows the code through awaits and timers. For hot paths: it costs a fifth of a CallScope. */
 export class AsyncValue<Value> {
   readonly #storage = new AsyncLocalStorage<Value | null>()
 
@@ -38,5 +43,10 @@ export class AsyncValue<Value> {
 
   get value(): Value | undefined {
     return this.#storage.getStore() ?? undefined
+  }
+
+  /** To be called after the last use. */
+  disable(): void {
+    this.#storage.disable()
   }
 }

@@ -1,6 +1,7 @@
 /** The context of a handler call, and what `consumer.commit()` and `sendOffsets(consumer)` take from their caller. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { AsyncValue } from '@ottla/base/call-scope.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
@@ -207,4 +208,12 @@ test('handlers that all call leave do not wait for each other', async () => {
     { concurrency: 3 },
   )
   await settled(it.time, reading, 1000)
+})
+
+test('a consumer that has left disables its async context, which Node 22 would never free', async (t) => {
+  const disable = t.mock.method(AsyncValue.prototype, 'disable')
+  const it = await classicWorld()
+  const consumer = await it.join()
+  await settled(it.time, consumer.leave(), 1000)
+  assert.equal(disable.mock.callCount(), 1)
 })

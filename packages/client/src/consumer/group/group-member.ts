@@ -344,6 +344,7 @@ export class GroupMember implements CallHost {
     // If the group cannot be told, it removes the member when its session ends.
     await this.#bounded(async (signal) => await this.#membership.leave({ signal }))
     this.partitions.remove(going)
+    this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)
   }
