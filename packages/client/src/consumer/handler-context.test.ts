@@ -217,3 +217,22 @@ test('a consumer that has left disables its async context, which Node 22 would n
   await settled(it.time, consumer.leave(), 1000)
   assert.equal(disable.mock.callCount(), 1)
 })
+
+test('sendOffsets(consumer) from outside of the running handler is rejected, unless it gives offsets', async () => {
+  const { consumer, producer, time, id } = await transactional()
+  const reading = consumer.forEach(async ({ partition, offset }) => {
+    if (partition === 0 && offset === 2) await time.sleep(3000)
+  })
+  await time.run(100)
+  const guessing = producer.transaction((one) => one.sendOffsets(consumer))
+  await assert.rejects(settled(time, guessing, 1000), { name: 'RangeError', message: /outside of the running handler/ })
+  assert.equal(id.offsets.size, 0)
+  const giving = producer.transaction((one) => one.sendOffsets(consumer, [{ topic: 't', partition: 0, offset: 2 }]))
+  await settled(time, giving, 1000)
+  assert.deepEqual([...id.offsets], [['g 0', 2]])
+  await time.run(3000)
+  const idle = producer.transaction((one) => one.sendOffsets(consumer))
+  await settled(time, idle, 1000)
+  assert.equal(id.offsets.get('g 0'), END)
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})

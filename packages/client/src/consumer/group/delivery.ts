@@ -64,6 +64,11 @@ export class Delivery extends Work {
     return this.#abortReason !== null
   }
 
+  /** Whether a handler is running that has not called `leave`. */
+  get isBusy(): boolean {
+    return this.#busyCount > 0
+  }
+
   /** Only handlers that have called `leave` are left. They may be waiting for it, so it must not wait for them. */
   get isBlockedByLeave(): boolean {
     return this.#hasLeavingCall && this.#busyCount === 0

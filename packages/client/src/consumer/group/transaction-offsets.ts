@@ -55,6 +55,7 @@ export class TransactionOffsets {
     const { callOfCaller: call, reader } = deliveries
     if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
+    if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
     return await this.#commit(sending, ({ hasAllTopics }) => {
       const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? partitions.leftBehind
       partitions.leftBehind = null
@@ -73,6 +74,19 @@ export class TransactionOffsets {
     if (!isKeyed || given !== undefined) return
     const reason = 'with concurrency { keys } records end out of order, which one offset cannot express'
     throw new UsageError(`${what}: ${reason}; give concurrency a number of partitions`)
+  }
+
+  /**
+   * A worker that the handler waits for has sent the output of its record, and a timer has not. The two cannot be distinguished, and a wrong
+   * guess would repeat or lose the record.
+   */
+  #checkNoHandlerRuns(): void {
+    const { group, deliveries } = this.#options
+    if (!deliveries.handled.some(({ isBusy }) => isBusy)) return
+    throw new UsageError(
+      `Cannot send offsets of group "${group}" to a transaction from outside of the running handler: ` +
+        "it is unknown whether the transaction includes its record; give the handler's context, or the offsets",
+    )
   }
 
   /**
