@@ -343,6 +343,7 @@ export class GroupConsumer {
       isKeyed,
       deliveries,
       retries,
+      timers: this.#client.ports.timers,
       isAutoCommitted: this.#joining.options.autoCommit !== false,
       turn: () => this.#share.next(),
     })

@@ -159,7 +159,8 @@ test('a transaction whose loop was ended by leave commits no output without its 
   assert.deepEqual(id.committed, [])
 })
 
-test('a first commit late in a long run skips no record in progress, and later ones include that of their handler', async () => {
+/** One batch with more records than get an async context of their own in any case. */
+async function longRun() {
   const it = await classicWorld()
   const builder = new BatchBuilder()
   for (let count = 0; count < 10_010; count++) builder.append({ timestampMs: 1, key: null, value: null })
@@ -172,6 +173,21 @@ test('a first commit late in a long run skips no record in progress, and later o
   it.script.assigned = places(0)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
+  return { it, consumer }
+}
+
+test('late in a long run, leave from the timer of an earlier handler waits for the running one', async () => {
+  const { it, consumer } = await longRun()
+  const reading = consumer.forEach(async ({ offset }) => {
+    if (offset === 10_003) void it.time.sleep(150).then(async () => await consumer.leave())
+    if (offset >= 10_003) await it.time.sleep(100)
+  })
+  await settled(it.time, reading, 2000)
+  assert.equal(it.committed.get(0), 10_005)
+})
+
+test('a first commit late in a long run skips no record in progress, and later ones include that of their handler', async () => {
+  const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(10).then(async () => await consumer.commit())
     if (offset >= 10_005) await it.time.sleep(20)

@@ -50,7 +50,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/handlers.ts`,
-        from: 'const isShared: boolean = this.#mayShareContext() && caller !== null',
+        from: 'const isShared = scope !== null && scope === lastScope',
         to: 'const isShared: boolean = caller !== null',
       },
       { file: `${GROUP}/handlers.ts`, from: 'caller.isExact = !isShared', to: '' },

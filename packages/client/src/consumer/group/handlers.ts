@@ -1,4 +1,5 @@
 /** Owns the calls of the handler of one `forEach` or `forEachBatch`, for a delivery whose records are handled in order. */
+import type { Timers } from '@ottla/base/time/timers.ts'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
 import type { Caller, Deliveries } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
@@ -13,6 +14,7 @@ export type Handler<Item> = (item: Item, context: HandlerContext) => unknown
 export interface HandlersOptions extends CallSettings {
   readonly deliveries: Deliveries
   readonly retries: Retries
+  readonly timers: Timers
   /** Whether the consumer commits by itself. */
   readonly isAutoCommitted: boolean
   /** Called after each record. Returns a promise if the event loop needs a turn. */
@@ -22,6 +24,8 @@ export interface HandlersOptions extends CallSettings {
 export class Handlers {
   readonly options: HandlersOptions
   #exclusiveCallsLeft = EXCLUSIVE_CALLS_MIN
+  /** Identifies the current turn of the event loop. Null until a call needs it. */
+  #loopTurn: object | null = null
 
   constructor(options: HandlersOptions) {
     this.options = options
@@ -31,10 +35,13 @@ export class Handlers {
   async records(delivery: Delivery, handler: Handler<ConsumerRecord>): Promise<void> {
     const { retries, turn } = this.options
     let caller: Caller | null = null
+    let lastScope: object | null = null
     for (let record = delivery.read(); record !== null; record = delivery.read()) {
       if (delivery.progress.isProcessedAhead(record.offset)) continue
       const call = this.newCall(delivery, record.offset)
-      const isShared: boolean = this.#mayShareContext() && caller !== null
+      const scope = this.#sharingScope()
+      const isShared = scope !== null && scope === lastScope
+      lastScope = scope
       if (caller === null || !isShared) caller = this.enter(call)
       caller.call = call
       caller.isExact = true
@@ -94,13 +101,23 @@ export class Handlers {
   }
 
   /**
-   * An async context costs as much as a small record. So the calls of a batch share one while the application only commits automatically.
-   * If it then calls `consumer.commit()` after all, that one call leaves the record in progress to the next automatic commit.
+   * Calls of a batch with the same scope share an async context; null is for a call that needs its own. A context costs as much as a small
+   * record. So calls in one turn of the event loop share one while the application only commits automatically. If such a call then waits,
+   * `consumer.commit()` leaves its record to the next automatic commit, and `leave` from the timer of an earlier call does not wait for it.
    */
-  #mayShareContext(): boolean {
+  #sharingScope(): object | null {
     const { isAutoCommitted, deliveries } = this.options
-    if (this.#exclusiveCallsLeft === 0) return isAutoCommitted && !deliveries.needsCallers
+    if (this.#exclusiveCallsLeft === 0)
+      return isAutoCommitted && !deliveries.needsCallers ? (this.#loopTurn ?? this.#beginLoopTurn()) : null
     this.#exclusiveCallsLeft--
-    return false
+    return null
+  }
+
+  #beginLoopTurn(): object {
+    this.#loopTurn = {}
+    this.options.timers.endOfTurn(() => {
+      this.#loopTurn = null
+    })
+    return this.#loopTurn
   }
 }
