@@ -17,11 +17,11 @@ function copyOf(value: unknown, copies: Map<object, object>, depth: number): unk
   if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
   const timeMs = msOfDate(value)
-  if (timeMs !== null) return dateOf(timeMs)
+  if (timeMs !== null) return copyOfDate(value, timeMs)
+  if (hasHiddenToJson(value)) return value
   const known = copies.get(value)
   if (known !== undefined) return known
   if (Array.isArray(value)) {
-    if ('toJSON' in value) return value
     const items: unknown[] = []
     copies.set(value, items)
     for (const item of value) items.push(copyOf(item, copies, depth + 1))
@@ -33,6 +33,17 @@ function copyOf(value: unknown, copies: Map<object, object>, depth: number): unk
   for (const [name, part] of Object.entries(value))
     Object.defineProperty(copy, name, { value: copyOf(part, copies, depth + 1), enumerable: true })
   return copy
+}
+
+/** A Date of a subclass, or with its own `toJSON`, may be encoded differently than a plain one. */
+function copyOfDate(date: object, timeMs: number): object {
+  const copy = dateOf(timeMs)
+  return Object.getPrototypeOf(date) === Object.getPrototypeOf(copy) && !Object.hasOwn(date, 'toJSON') ? copy : date
+}
+
+/** A copy has only the items of an array, and only the enumerable properties of another object. */
+function hasHiddenToJson(value: object): boolean {
+  return 'toJSON' in value && (Array.isArray(value) || !Object.keys(value).includes('toJSON'))
 }
 
 /** Built-in classes, getters, `toJSON` and `then` may depend on private state, which a copy lacks. */

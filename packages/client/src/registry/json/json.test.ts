@@ -97,3 +97,11 @@ test('the snapshot of an array with toJSON is encoded like the array', () => {
   }
   assert.deepEqual(moved({}, snapshot({ path: Path.of('a', 'b') })), { path: 'a/b' })
 })
+
+test('the snapshot of a special Date, or of an object with a hidden toJSON, is encoded like the original', () => {
+  const subclass = Object.create(Object.getPrototypeOf(dateOf(0)), { toISOString: { value: () => '1970-01-01' } })
+  const day = Object.setPrototypeOf(dateOf(0), subclass)
+  const epoch = Object.assign(dateOf(0), { toJSON: () => 0 })
+  const masked = Object.defineProperty({ secret: 1 }, 'toJSON', { value: () => '***' })
+  assert.deepEqual(moved({}, snapshot([day, epoch, masked])), ['1970-01-01', 0, '***'])
+})
