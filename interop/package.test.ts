@@ -275,7 +275,7 @@ test('the package depends on what it loads and does not hold, in the version tha
   const { peerDependencies } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
   const tested: Dependencies = Object.assign(
     {},
-    ...['protocol', 'broker'].map((name) => dependencies(`packages/${name}`)),
+    ...['protocol', 'broker', 'cli'].map((name) => dependencies(`packages/${name}`)),
   )
   const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
   const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))

@@ -13,6 +13,12 @@ test('tables align text to the left and numbers to the right', () => {
   assert.equal(text, 'TOPIC        PARTITIONS  NOTE\norders               12  x\na-long-name           3  -\n')
 })
 
+test('tables and fields align by terminal columns', () => {
+  const rows = ['👨‍👩‍👧', '订单组', 'a'].map((name) => [name, 1] as const)
+  assert.equal(table(['GROUP', 'N'], rows), 'GROUP   N\n👨‍👩‍👧      1\n订单组  1\na       1\n')
+  assert.equal(fields(rows), '👨‍👩‍👧:     1\n订单组: 1\na:      1\n')
+})
+
 test('a table without rows is its header', () => {
   assert.equal(table(['A', 'B'], []), 'A  B\n')
 })

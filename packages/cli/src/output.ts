@@ -5,6 +5,7 @@
 import { printable } from '@ottla/base/printable.ts'
 import type { Stdio } from '@ottla/base/process/stdio.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
+import { padded, widthOf } from './text-width.ts'
 
 /** The last line of a deletion with --dry-run. */
 export const NOTHING_DELETED = 'Nothing was deleted, because of --dry-run.\n'
@@ -14,11 +15,11 @@ export type Cell = string | number | null
 /** Columns are two spaces apart, numbers are aligned right, null is `-`, and no line ends in a space. */
 export function table(columns: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const texts = [columns, ...rows.map((row) => row.map(cellText))]
-  const widths = columns.map((_, column) => Math.max(...texts.map((row) => row[column]?.length ?? 0)))
+  const widths = columns.map((_, column) => Math.max(...texts.map((row) => widthOf(row[column] ?? ''))))
   const toTheRight = columns.map((_, column) => rows.length > 0 && rows.every((row) => isNumeric(row[column] ?? null)))
   const lines = texts.map((row) =>
     row
-      .map((text, column) => (toTheRight[column] ? text.padStart(widths[column]!) : text.padEnd(widths[column]!)))
+      .map((text, column) => padded(text, widths[column]!, { toTheRight: toTheRight[column]! }))
       .join('  ')
       .trimEnd(),
   )
@@ -27,8 +28,8 @@ export function table(columns: readonly string[], rows: readonly (readonly Cell[
 
 /** Name and value a line, values aligned. */
 export function fields(pairs: readonly (readonly [name: string, value: Cell])[]): string {
-  const width = Math.max(...pairs.map(([name]) => name.length))
-  return pairs.map(([name, value]) => `${`${name}:`.padEnd(width + 2)}${cellText(value)}\n`).join('')
+  const width = Math.max(...pairs.map(([name]) => widthOf(name)))
+  return pairs.map(([name, value]) => `${padded(`${name}:`, width + 2)}${cellText(value)}\n`).join('')
 }
 
 /** Indented JSON with a newline at the end. Also the control characters are escaped that JSON may have as they are. */

@@ -1,7 +1,7 @@
 /** A page of `ottla top` for a file or another program: all rows and columns, as wide as they are, without colours. */
 import { printable } from '@ottla/base/printable.ts'
+import { padded, widthOf } from '../text-width.ts'
 import type { Page, Section } from './pages.ts'
-import { fit, widthOf } from './styled-text.ts'
 
 export function plainText({ sentences, sections }: Page): string {
   const said = sentences.map(({ text }) => `${printable(text)}\n`).join('')
@@ -13,6 +13,6 @@ function tableText({ columns, rows, empty }: Section): string {
   const cells = rows.map((row) => row.cells().map((cell) => printable(typeof cell === 'string' ? cell : cell.text)))
   const texts = [columns.map(({ title }) => title), ...cells]
   const widths = columns.map((_, i) => texts.reduce((widest, row) => Math.max(widest, widthOf(row[i]!)), 0))
-  const lines = texts.map((row) => row.map((text, i) => fit(text, widths[i]!, columns[i])).join('  '))
+  const lines = texts.map((row) => row.map((text, i) => padded(text, widths[i]!, columns[i])).join('  '))
   return lines.map((line) => `${line.trimEnd()}\n`).join('')
 }

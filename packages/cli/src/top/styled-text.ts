@@ -1,7 +1,8 @@
 /**
- * Owns text on a terminal: its width in columns, its colours, and that a terminal shows the text of users and never obeys it.
+ * Owns text on a terminal: its truncation and wrapping, its colours, and that a terminal shows the text of users and never obeys it.
  */
 import { printable } from '@ottla/base/printable.ts'
+import { graphemes, padded, widthOf } from '../text-width.ts'
 
 export type Style = 'plain' | 'dim' | 'strong' | 'good' | 'warning' | 'bad' | 'chosen'
 
@@ -20,41 +21,22 @@ const CODES: Readonly<Record<Style, string>> = {
   chosen: '\x1b[7m',
 }
 
-/** Marks on the character before them, and characters that only join others. */
-const NO_WIDTH = /^[\p{Mn}\p{Me}\p{Cf}]$/u
-/** Characters of East Asia, and pictures. */
-const WIDE =
-  /^[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{1f300}-\u{1faff}\u{20000}-\u{3fffd}]$/u
-const PLAIN = /^[ -~]*$/
 const CUT = '…'
-
-/** In columns of the terminal. */
-export function widthOf(text: string): number {
-  if (PLAIN.test(text)) return text.length
-  return [...text].reduce((sum, character) => sum + characterWidth(character), 0)
-}
-
-function characterWidth(character: string): number {
-  if (NO_WIDTH.test(character)) return 0
-  return WIDE.test(character) ? 2 : 1
-}
 
 /** Exactly this wide: the text is cut, or filled with spaces. Control characters are escaped. */
 export function fit(text: string, width: number, { toTheRight = false } = {}): string {
   if (width <= 0) return ''
-  const shown = cut(printable(text), width)
-  const space = ' '.repeat(Math.max(0, width - widthOf(shown)))
-  return toTheRight ? `${space}${shown}` : `${shown}${space}`
+  return padded(cut(printable(text), width), width, { toTheRight })
 }
 
 function cut(text: string, width: number): string {
-  if (text.length <= width && PLAIN.test(text)) return text
+  if (text.length <= width && widthOf(text) <= width) return text
   let [kept, used] = ['', 0]
   let last = 0
-  for (const character of text) {
-    const next = used + characterWidth(character)
+  for (const grapheme of graphemes(text)) {
+    const next = used + widthOf(grapheme)
     if (next > width) return `${kept.slice(0, last)}${CUT}`
-    kept += character
+    kept += grapheme
     used = next
     // Room for the mark of a cut.
     if (used < width) last = kept.length
@@ -71,16 +53,19 @@ export function painted(spans: readonly Span[]): string {
 export function wrapped(text: string, width: number): string[] {
   const lines: string[] = []
   let line: string | null = null
+  let used = 0
   for (const word of printable(text).split(' ')) {
-    const longer: string = line === null ? word : `${line} ${word}`
-    if (widthOf(longer) <= width) {
-      line = longer
+    const added: string = line === null ? word : ` ${word}`
+    used += widthOf(added)
+    if (used <= width) {
+      line = `${line ?? ''}${added}`
       continue
     }
     if (line !== null) lines.push(line)
     const pieces = pieced(word, width)
     lines.push(...pieces.slice(0, -1))
     line = pieces.at(-1) ?? ''
+    used = widthOf(line)
   }
   return line === null ? lines : [...lines, line]
 }
@@ -89,14 +74,14 @@ export function wrapped(text: string, width: number): string[] {
 function pieced(word: string, width: number): string[] {
   const pieces: string[] = []
   let [piece, used] = ['', 0]
-  for (const character of word) {
-    const next = characterWidth(character)
+  for (const grapheme of graphemes(word)) {
+    const next = widthOf(grapheme)
     if (used + next > width && piece !== '') {
       pieces.push(piece)
       piece = ''
       used = 0
     }
-    piece += character
+    piece += grapheme
     used += next
   }
   return [...pieces, piece]

@@ -1,7 +1,8 @@
 /** The lines of a table on a terminal: titles, and the rows that have room. Pure. */
 import { printable } from '@ottla/base/printable.ts'
+import { widthOf } from '../text-width.ts'
 import type { Column, Row, Section } from './pages.ts'
-import { fit, painted, type Span, widthOf } from './styled-text.ts'
+import { fit, painted, type Span } from './styled-text.ts'
 
 interface Shown {
   readonly column: Column

@@ -13,16 +13,16 @@ import type * as Zlib from 'node:zlib'
 import { assert, unreachable } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import { LazyModule } from '@ottla/base/lazy-module.ts'
 import type { Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
-import { LazyModule } from './lazy-module.ts'
 import { compressLz4, compressLz4InPool, decompressLz4, decompressLz4Blocks } from './lz4-frame.ts'
 import { compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
 import { zstdFrames } from './zstd-frames.ts'
 
+export { MissingModuleError } from '@ottla/base/lazy-module.ts'
 export { Scratch } from './bounded-output.ts'
 export { DecompressionError, type DecompressionErrorKind } from './decompression-error.ts'
-export { MissingModuleError } from './lazy-module.ts'
 
 /** The names of the codecs in settings and errors. The index of a codec is its number in the attributes of a batch. */
 export const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const

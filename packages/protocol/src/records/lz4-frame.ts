@@ -16,9 +16,10 @@
  * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
  * dictionary are refused, because Kafka has no way to transmit the dictionary.
  */
+
+import { LazyModule } from '@ottla/base/lazy-module.ts'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
-import { LazyModule } from './lazy-module.ts'
 import { xxh32 } from './xxh32.ts'
 
 /** Its blocks begin with their decompressed size, as a little-endian uint32. */

@@ -12,9 +12,10 @@
  * Integers are big-endian. A bare block starts with its decompressed size, an unsigned LEB128 of at most 5 bytes. Like xerial's own
  * reader, this one accepts a header between chunks (several streams in a row), and ignores one to three bytes at the end.
  */
+
+import { LazyModule } from '@ottla/base/lazy-module.ts'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
-import { LazyModule } from './lazy-module.ts'
 
 interface SnappyModule {
   compressSync(block: Buffer, options: { readonly copyOutputData: boolean }): Buffer

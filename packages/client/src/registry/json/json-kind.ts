@@ -2,7 +2,7 @@
  * JSON Schema with a schema registry. ajv checks values when they are sent, and when they are read as a given schema. Records come from
  * anybody, so no check may take for ever: patterns run in linear time (`re2js`), and so does `uniqueItems`.
  */
-import { LazyModule } from '@ottla/protocol/records/lazy-module.ts'
+import { LazyModule } from '@ottla/base/lazy-module.ts'
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv'
 import { Ajv2019 } from 'ajv/dist/2019.js'
 import { Ajv2020 } from 'ajv/dist/2020.js'

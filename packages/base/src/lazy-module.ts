@@ -1,10 +1,10 @@
 /**
- * Loads native modules on first use. Loading all codecs at the start would cost tens of megabytes and milliseconds, and most processes
+ * Loads native and large modules on first use. Loading all codecs at the start would cost tens of megabytes and milliseconds, and most processes
  * need few of them. A loader keeps only the loaded module, which never changes, so all brokers of a process can share it.
  */
 import { createRequire } from 'node:module'
 
-/** A native module is missing on this platform or in this installation. */
+/** A module is missing on this platform or in this installation. */
 export class MissingModuleError extends Error {
   override readonly name = 'MissingModuleError'
 }
