@@ -214,3 +214,26 @@ test('disposing the client ends a consumer that is reading', async () => {
   await settled(it.time, handled, 1_000)
   assert.equal(it.client.parts.size, 0)
 })
+
+test('a topic that the member may not read ends the calls that read', async () => {
+  await using it = await world()
+  const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), acknowledgeErrorCode: 0 }
+  const row = { ...denied, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }
+  it.broker.on(ShareFetch, async ({ maxWaitMs }) => {
+    await it.time.sleep(maxWaitMs)
+    const responses = [{ topicId: TOPIC_ID, partitions: [row] }]
+    return { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [], responses }
+  })
+  const handled = it.consumer.forEach(() => {})
+  await assert.rejects(settled(it.time, handled, 2_000), /Cannot use topic "t": TOPIC_AUTHORIZATION_FAILED/)
+})
+
+test('a record is released whatever its handler throws', async () => {
+  await using it = await world()
+  const handler = (): never => {
+    throw Object.create(null)
+  }
+  it.consumer.forEach(handler, { concurrency: 3, backoffMs: () => 0 }).catch(() => undefined)
+  await it.time.run(300)
+  assert.equal(it.client.metrics().eventCounts['record-released'], 3)
+})

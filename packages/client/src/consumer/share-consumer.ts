@@ -8,6 +8,7 @@ import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
+import { messageOf } from './group/dead-letters.ts'
 import type { HeldRecord } from './share/held-record.ts'
 import { ReadyRecords } from './share/ready-records.ts'
 import { type SharedPartition, ShareMembership } from './share/share-membership.ts'
@@ -130,7 +131,7 @@ export class ShareConsumer {
    * handler takes, the consumer renews its lock. If the lock is lost all the same, `record.signal` aborts.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
-   * signal's reason, or if the consumer cannot be a member of the group.
+   * signal's reason, or if the consumer cannot be a member of the group or may not read a topic.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -273,6 +274,7 @@ export class ShareConsumer {
       wantedCount: (asking) => this.#ready.wantedCount(asking),
       onRecords: (deliveries) => this.#ready.add(deliveries),
       onMoved: () => this.#refresh(),
+      onDenied: (error) => this.#fail(error),
       onFailed: (records, error) => this.#reportFailed(records, error),
     })
     const signals = { stop: this.#stopping.signal, cut: this.#cutting.signal }
@@ -313,7 +315,7 @@ export class ShareConsumer {
       await handler(record)
       record.accept()
     } catch (cause) {
-      const error = cause instanceof Error ? cause : new Error(String(cause))
+      const error = cause instanceof Error ? cause : new Error(messageOf(cause))
       const { topic, partition, offset } = record
       this.#client.events.tell({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
       const delayMs = this.#pauseMsOf(delivery, backoffMs)

@@ -48,3 +48,19 @@ test('a free handler waits only briefly for a broker whose records another membe
   assert.deepEqual(await time.until(work(3)), [0, 0, 0])
   assert.equal(time.monotonicMs() - fromMs, 100 + 3 * 201)
 })
+
+test('prefetched records go back after a slow synchronous handler, during which no timer fires', async () => {
+  let nowMs = 0
+  const time = new FakeTime()
+  const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs }
+  const ready = new ReadyRecords({ clock, timers: time, recordsMax: 100, onWanted() {} })
+  const sent: string[] = []
+  const records = { acknowledge: (_: unknown, type: string) => sent.push(type) }
+  const delivery = { session: { deliveriesMax: 5, records }, held: { isLost: false, lock: { endMs: Infinity } } }
+  ready.add([delivery, delivery, delivery] as unknown as Delivery[])
+  const { signal } = new AbortController()
+  await ready.next(signal)
+  nowMs += 200
+  void ready.next(signal)
+  assert.deepEqual(sent, ['unprocessed', 'unprocessed'])
+})

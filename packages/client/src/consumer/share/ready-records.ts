@@ -68,6 +68,8 @@ export class ReadyRecords {
     signal.throwIfAborted()
     if (this.#failure !== null) throw this.#failure
     const nowMs = this.#options.clock.monotonicMs()
+    // No timer fires between synchronous handlers. They would work through all records, while locks expire and nothing is acknowledged.
+    if ((this.#ready[0]?.sinceMs ?? nowMs) <= nowMs - READY_MS_MAX) this.returnOlder(nowMs - READY_MS_MAX)
     for (let one = this.#ready.shift(); one !== undefined; one = this.#ready.shift()) {
       const { held } = one.delivery
       if (!held.isLost && held.lock.endMs > nowMs) return one.delivery

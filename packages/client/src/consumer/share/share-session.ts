@@ -13,6 +13,7 @@ import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import { DisposedError, UnsupportedVersionError } from '../../errors.ts'
+import { topicError } from '../../metadata.ts'
 import { backoffMs } from '../../retry.ts'
 import { WakeableSleep } from '../group/wakeable-sleep.ts'
 import { type AcknowledgedPlace, type Acknowledgement, batchesOf, keyOf } from './acknowledgements.ts'
@@ -41,6 +42,8 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly onRecords: (deliveries: readonly Delivery[]) => void
   /** The metadata names another leader, or has to be requested. */
   readonly onMoved: () => void
+  /** The member may not read one of its topics. Heartbeats do not report that, because they need only Describe. */
+  readonly onDenied: (error: Error) => void
 }
 
 /** How long a broker waits for records, in ms. */
@@ -267,7 +270,9 @@ export class ShareSession {
         const key = keyOf({ topicId, partition: row.partitionIndex })
         const place = partitions.get(key)
         if (place === undefined) continue
-        if (row.errorCode !== 0) errors++
+        const error = errorName(row.errorCode)
+        if (error !== 'NONE') errors++
+        if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicError(place.topic, error))
         for (const { offset, deliveryCount, record } of acquiredOffsets(place, row)) {
           const held = new HeldRecord({ place, key, offset, lock })
           const { records } = this
