@@ -48,6 +48,8 @@ tests:
       - { series: 'kafka_consumergroup_lag{consumergroup="works",topic="t",partition="0"}', values: '300x60' }
       - { series: 'kafka_consumergroup_current_offset{consumergroup="idle",topic="t",partition="0"}', values: '7x60' }
       - { series: 'kafka_consumergroup_lag{consumergroup="idle",topic="t",partition="0"}', values: '0x60' }
+      - { series: 'kafka_consumergroup_current_offset{consumergroup="mails.retry-dead",topic="t",partition="0"}', values: '7x60' }
+      - { series: 'kafka_consumergroup_lag{consumergroup="mails.retry-dead",topic="t",partition="0"}', values: '3x60' }
     alert_rule_test:
       - eval_time: 12m
         alertname: OttlaGroupStuck

@@ -90,15 +90,16 @@ groups:
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
           action: Free space before the logs fail. docs/production.md has the commands.
+      # The lag of NAME.retry-dead is the number of dead jobs of a queue.
       - alert: OttlaGroupStuck
-        expr: changes(kafka_consumergroup_current_offset[5m]) == 0 and min_over_time(kafka_consumergroup_lag[5m]) > 0
+        expr: changes(kafka_consumergroup_current_offset[5m]) == 0 and min_over_time(kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"}[5m]) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}, partition {{ $labels.partition }}"
           action: Look into the log of its members. One record may fail again and again.
       - alert: OttlaGroupLate
-        expr: ottla_group_lag_seconds > 300
+        expr: ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"} > 300
         for: 5m
         labels: { severity: ticket }
         annotations:

@@ -58,7 +58,7 @@ export function topicsOf(queue: string, offsets: readonly GroupPartition[] | nul
   return topics.length === 0 ? [queue] : topics
 }
 
-/** The consumer group whose offsets say which dead letters were sent back, until these are deleted. Also the transactional id for that. */
+/** The consumer group whose offsets say which dead letters were sent back. Also the transactional id for that. */
 export function retryGroupOf(queue: string): string {
   return `${queue}.retry-dead`
 }
@@ -69,7 +69,6 @@ export async function deadRanges(
   { queue, deadTopic }: { readonly queue: string; readonly deadTopic: string },
   options: AdminOptions,
 ): Promise<OffsetRange[]> {
-  // The group is deleted after the letters, so it has to be read before them.
   const sentBack = await listGroupOffsets(client, retryGroupOf(queue), options)
   const offsets = new Map(sentBack.map((row) => [partitionKey(row), row.offset]))
   const ranges = await rangesOf(client, deadTopic, options)

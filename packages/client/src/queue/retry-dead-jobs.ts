@@ -1,15 +1,15 @@
 /**
  * Owns moving dead letters back to their topics. One transaction adds the jobs and commits the offsets after their letters, so each goes
- * back once, also after a crash or beside a second call. Only letters below committed offsets are deleted. Without the deletion they would go
- * back again when the offsets expire.
+ * back once, also after a crash or beside a second call. Letters are deleted after each commit, because they would go back again when the
+ * offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove those of a later call.
  */
 import { abortOf } from '../abort.ts'
-import { deleteGroups } from '../admin/groups.ts'
 import { deleteRecords } from '../admin/records.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
 import type { Client } from '../client.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
+import type { NewOffset } from '../consumer/group/offset-requests.ts'
 import { Coordinator } from '../coordinator.ts'
 import { UsageError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
@@ -58,13 +58,8 @@ export async function retryDeadJobs(
   const ranges = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
   for (const range of ranges) {
     const left = countMax - mover.retried - mover.kept
-    const beforeOffset = await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
-    const deletion = { topic: deadTopic, partition: range.partition, beforeOffset }
-    const { error } = (await deleteRecords(client, [deletion], abort))[0]!
-    if (error !== null) throw error
+    await mover.move({ ...range, until: Math.min(range.until, range.from + left) }, abort)
   }
-  // Its lag would look like that of a stopped consumer. If it stays, it does no other harm.
-  await deleteGroups(client, [retryGroupOf(queue)], abort)
   return { retried: mover.retried, kept: mover.kept }
 }
 
@@ -93,27 +88,27 @@ class Mover {
     return await this.#transactional.transaction(read)
   }
 
-  /** Returns the committed offset. */
-  async move(range: OffsetRange, abort: { signal?: AbortSignal }): Promise<number> {
-    let committed = range.from
-    if (range.from === range.until) return committed
+  async move(range: OffsetRange, abort: { signal?: AbortSignal }): Promise<void> {
+    // An earlier call may have ended between a commit and its deletion.
+    await this.#deleteBefore({ ...range, offset: range.from })
+    if (range.from === range.until) return
     await using reader = await AssignedConsumer.open(this.#client, { assignments: [range] }, abort)
     let [letters, bytes]: [ConsumerRecord[], number] = [[], 0]
     for await (const letter of reader.records(abort)) {
       letters.push(letter)
       bytes += sizeOf({ ...jobIn(letter), headers: letter.headers })
       if (letters.length < LETTERS_MAX && bytes < BYTES_MAX) continue
-      committed = await this.#commit(letters)
+      await this.#commit(letters)
       ;[letters, bytes] = [[], 0]
     }
-    return letters.length === 0 ? committed : await this.#commit(letters)
+    if (letters.length > 0) await this.#commit(letters)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([this.#transactional.close(), this.#plain.close()])
   }
 
-  async #commit(letters: readonly ConsumerRecord[]): Promise<number> {
+  async #commit(letters: readonly ConsumerRecord[]): Promise<void> {
     const { topic, partition, offset: last } = letters.at(-1)!
     const other = letters.map((letter) => factOf(letter, 'group') ?? this.#queue).find((name) => name !== this.#queue)
     if (other !== undefined) {
@@ -135,6 +130,11 @@ class Mover {
     })
     this.retried += jobs.length
     this.kept += others.length
-    return last + 1
+    await this.#deleteBefore({ topic, partition, offset: last + 1 })
+  }
+
+  async #deleteBefore({ topic, partition, offset }: NewOffset): Promise<void> {
+    const { error } = (await deleteRecords(this.#client, [{ topic, partition, beforeOffset: offset }]))[0]!
+    if (error !== null) throw error
   }
 }
