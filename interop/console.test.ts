@@ -520,7 +520,8 @@ describe('the console', available, () => {
   })
 
   test('a queue shows its dead jobs, and a button sends them back', async () => {
-    const host = { client: async () => console.client, closing: new AbortController().signal }
+    await using producer = new Producer(console.client)
+    const host = { parts: async () => ({ client: console.client, producer }), closing: new AbortController().signal }
     const queue = new Queue(host, 'letters', { value: formats.text })
     await queue.add('bad')
     const stopping = new AbortController()

@@ -175,6 +175,47 @@ test('close waits for a running handler, and stores the jobs that were added bef
   assert.deepEqual(await it.take(3), ['second', 'third', 'fourth'])
 })
 
+test('a handler that close waits for can add to another queue, and queues share one producer', async () => {
+  await using it = await fixture()
+  await it.queue.add('first')
+  const kafka = it.connect()
+  const client = await kafka.client()
+  const open = () => kafka.queue('mails', { value: formats.json<string>() })
+  await open().work(async () => {
+    const partCount = client.parts.size
+    await open().counts()
+    void kafka.close()
+    await open().add(`${client.parts.size - partCount} more parts`)
+  })
+  assert.deepEqual(await it.take(1), ['0 more parts'])
+})
+
+test('a retry deletes letters after each transaction, and never the offsets that a later call may need', async () => {
+  await using it = await fixture()
+  await it.queue.counts()
+  const letterOf = (group: string) => {
+    const headers = Object.entries({ topic: 'mails', group })
+    return { value: '"job"', headers: headers.map(([name, value]) => ({ key: `__dlq.errors.${name}`, value })) }
+  }
+  const producer = await it.kafka.producer()
+  await producer.sendBatch('dlq.mails', [...Array<string>(1_001).fill('mails'), 'other'].map(letterOf))
+  await assert.rejects(it.queue.retryDead(), /also has dead letters of group "other"/)
+  assert.equal((await it.letters()).length, 2)
+  await it.queue.retryDead({ countMax: 1 })
+  const [committed] = await (await it.kafka.admin()).listGroupOffsets('mails.retry-dead')
+  assert.equal(committed?.offset, 1_001)
+})
+
+test('the offsets of an earlier retry do not hide the letters of a recreated topic', async () => {
+  await using it = await fixture()
+  for (const value of ['a', 'b']) await it.queue.add(value)
+  await it.fail(2)
+  await it.queue.retryDead()
+  await (await it.kafka.admin()).deleteTopics(['dlq.mails'])
+  await it.fail(1)
+  assert.equal((await it.queue.retryDead()).retried, 1)
+})
+
 test('dead jobs go back once, also with two calls at a time, and letters without a job stay', async () => {
   await using it = await fixture()
   for (const value of ['a', 'b', 'c']) await it.queue.add(value)

@@ -12,7 +12,7 @@ import { DisposedError } from './errors.ts'
 import { checkOptions } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
-import { Queue, type QueueOptions } from './queue/queue.ts'
+import { Queue, type QueueOptions, type QueueParts } from './queue/queue.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** Some brokers of the cluster, which name the others: `['host:port', …]`, or one text with commas. */
@@ -30,6 +30,7 @@ export class Kafka {
   readonly #options: ClientOptions
   readonly #closing = new AbortController()
   #opening: Promise<Client> | null = null
+  #queueParts: QueueParts | null = null
 
   /** Connects with the first call of a method. Throws TypeError for options that do not exist. */
   constructor(options: KafkaOptions) {
@@ -76,7 +77,7 @@ export class Kafka {
 
   /** A job queue: see Queue. It connects with its first call. Throws for an invalid name, or without a format. */
   queue<In, Out = In>(name: string, options: QueueOptions<In, Out>): Queue<In, Out> {
-    return new Queue({ client: () => this.client(), closing: this.#closing.signal }, name, options)
+    return new Queue({ parts: () => this.#openQueueParts(), closing: this.#closing.signal }, name, options)
   }
 
   /** Reads given partitions without a group: see AssignedConsumer.open. */
@@ -111,6 +112,13 @@ export class Kafka {
   /** As `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
+  }
+
+  /** Once they are open, also during `close`: the handlers that it waits for may add jobs to any queue. */
+  async #openQueueParts(): Promise<QueueParts> {
+    const client = this.#queueParts?.client ?? (await this.client())
+    this.#queueParts ??= { client, producer: new Producer(client, { autoCreateTopics: false }) }
+    return this.#queueParts
   }
 }
 

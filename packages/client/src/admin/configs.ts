@@ -64,6 +64,8 @@ interface DescribeOptions extends AdminOptions {
   readonly names?: readonly string[]
   /** With the documentation and the default of each setting. */
   readonly explained?: boolean
+  /** The broker to ask. @internal */
+  readonly nodeId?: number
 }
 
 /** The settings of topics, brokers or groups, in the order of the resources. */
@@ -127,7 +129,7 @@ async function describeResource(
   resource: ConfigResource,
   options: DescribeOptions,
 ): Promise<ConfigDescription> {
-  const { explained = false } = options
+  const { explained = false, nodeId } = options
   const row = {
     resourceType: RESOURCE_TYPES[resource.type],
     resourceName: resource.name,
@@ -140,7 +142,7 @@ async function describeResource(
       request: { resources: [row], includeSynonyms: explained, includeDocumentation: explained },
       reads: true,
       ...(explained ? { versionMin: DOCUMENTATION_VERSION_MIN } : {}),
-      ...nodeOf(resource),
+      ...(nodeId === undefined ? nodeOf(resource) : { nodeId }),
     },
     options,
   )

@@ -5,9 +5,11 @@
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
 import { type ConfigEntry, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '../admin/configs.ts'
+import { listShareOffsets } from '../admin/share-group-offsets.ts'
 import { createTopics, type NewTopic } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
-import { withRetries } from '../retry.ts'
+import { Coordinator } from '../coordinator.ts'
+import { isRetriable, withRetries } from '../retry.ts'
 
 export interface GroupSettings {
   /** Null if the group has none. */
@@ -30,6 +32,9 @@ const DEAD_TOPIC = 'errors.deadletterqueue.topic.name'
 const COPIES_RECORDS = 'errors.deadletterqueue.copy.record.enable'
 const DELIVERIES_MAX = 'share.delivery.count.limit'
 const ACCEPTS_DEAD_LETTERS = { 'errors.deadletterqueue.group.enable': 'true' }
+const DELIVERY = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' }
+/** For the response of one leader. After that the leaders are looked up again. */
+const LEADER_MS_MAX = 2_000
 /** Retention also removes unfinished jobs, and Kafka's default of a week is an ordinary delay. */
 const RETENTION_MS = 30 * 24 * 3_600_000
 
@@ -44,20 +49,35 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
     configs: { ...ACCEPTS_DEAD_LETTERS, 'retention.ms': '-1' },
   })
   await setDefaults(client, { type: 'topic', name: deadTopic }, ACCEPTS_DEAD_LETTERS)
-  await setDefaults(
-    client,
-    { type: 'group', name },
-    {
-      'share.auto.offset.reset': 'earliest',
-      'share.isolation.level': 'read_committed',
-      [DEAD_TOPIC]: deadTopic,
-      [COPIES_RECORDS]: 'true',
-    },
-  )
+  await setDefaults(client, { type: 'group', name }, { ...DELIVERY, [DEAD_TOPIC]: deadTopic, [COPIES_RECORDS]: 'true' })
   // The topic comes last, so that a broker that knows it also knows where the group begins.
   const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
   const retentionMs = Number(settingIn(entries, 'retention.ms'))
   return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }
+}
+
+/**
+ * Resolves when a worker may join. If the topic is older than the group's settings, a leader may not have applied them yet. It would start the
+ * group at the end of its partition, and skip the jobs before that.
+ */
+export async function awaitLeaders(client: Client, name: string): Promise<void> {
+  const offsets = await listShareOffsets(new Coordinator(client, name), {})
+  // An earlier worker has waited, so a broker that is down need not delay this one.
+  if (offsets !== null && offsets.length > 0) return
+  const { metadata, backoff, ports } = client
+  const group = { type: 'group', name } as const
+  const check = async (): Promise<void> => {
+    await metadata.refresh()
+    const { partitions } = await metadata.find(name, { timeoutMs: 0, autoCreate: false })
+    // A later leader applies the settings before its election.
+    for (const nodeId of new Set(partitions.map(({ leaderId }) => leaderId).filter((id) => id >= 0))) {
+      const entries = await entriesOf(client, group, { nodeId, timeoutMs: LEADER_MS_MAX })
+      if (Object.keys(DELIVERY).every((setting) => isSet(entries, { resource: group, name: setting }))) continue
+      const reason = `broker ${nodeId} has not applied the settings of its group`
+      throw new ProtocolError('REQUEST_TIMED_OUT', `Cannot start the queue "${name}": ${reason}`)
+    }
+  }
+  await withRetries(check, { backoff, ports, timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isRetriable })
 }
 
 export async function groupSettings(client: Client, name: string, options: AdminOptions = {}): Promise<GroupSettings> {
@@ -89,9 +109,7 @@ async function ensureTopic(client: Client, topic: NewTopic): Promise<readonly Co
 
 async function setDefaults(client: Client, resource: ConfigResource, defaults: Settings): Promise<void> {
   const entries = await knownEntriesOf(client, resource)
-  const isSet = (name: string): boolean =>
-    entries.some((entry) => entry.name === name && entry.source === resource.type && entry.value !== '')
-  const missing = Object.entries(defaults).filter(([name]) => !isSet(name))
+  const missing = Object.entries(defaults).filter(([name]) => !isSet(entries, { resource, name }))
   if (missing.length > 0) await set(client, resource, Object.fromEntries(missing))
 }
 
@@ -110,11 +128,18 @@ async function knownEntriesOf(client: Client, resource: ConfigResource): Promise
 async function entriesOf(
   client: Client,
   resource: ConfigResource,
-  options: AdminOptions = {},
+  options: AdminOptions & { readonly nodeId?: number } = {},
 ): Promise<readonly ConfigEntry[]> {
   const { error, entries } = (await describeConfigs(client, [resource], options))[0]!
   if (error !== null) throw error
   return entries
+}
+
+function isSet(
+  entries: readonly ConfigEntry[],
+  { resource, name }: { resource: ConfigResource; name: string },
+): boolean {
+  return entries.some((entry) => entry.name === name && entry.source === resource.type && entry.value !== '')
 }
 
 function settingIn(entries: readonly ConfigEntry[], name: string): string | null {
