@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
+import { batchOf } from '@ottla/broker/testing/still-world.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { errorName } from '@ottla/protocol/errors.ts'
 import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
 import { TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
@@ -109,4 +111,47 @@ test('a new leader retries a failed read of its manifest without waiting for a p
   const first = send()
   await time.run(200)
   assert.deepEqual(await time.until(Promise.all([first, send()])), [0, 1])
+})
+
+/** As `sender`, for an idempotent producer that the log does not know. Resolves with the error. */
+async function idempotentSender({ cluster, client }: World, brokerId: number) {
+  const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
+  return async (baseSequence: number): Promise<string> => {
+    const record = { value: `${baseSequence}`, timestampMs: cluster.time.wallMs() }
+    const records = batchOf({ producerId: 77, producerEpoch: 0, baseSequence, records: [record] })
+    const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records }] }]
+    const asked = leader.request(Produce, { acks: -1, timeoutMs: 5000, topicData }, { versionMax: 12 })
+    return errorName((await cluster.time.until(asked)).responses[0]!.partitionResponses[0]!.errorCode)
+  }
+}
+
+test('the second batch of a new producer does not overtake the first, which was rejected during an outage', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  const { cluster } = w
+  await cluster.time.run(10_000)
+  cluster.objects.isDown = true
+  await cluster.stopBroker(1)
+  const send = await idempotentSender(w, 2)
+  assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
+  cluster.objects.isDown = false
+  await cluster.time.untilTrue(() => w.held(2).refusal === null)
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+  assert.deepEqual(await w.read(), ['0', '1'])
+})
+
+test('nor one of a diskless topic that was rejected after its upload', async () => {
+  await using w = await tieredWorld({
+    replicas: [2, 1],
+    configs: { 'diskless.enable': 'true', 'min.insync.replicas': '2' },
+    settings: { 'diskless.upload.interval.ms': '5000' },
+  })
+  const { cluster } = w
+  await cluster.time.run(10_000)
+  const send = await idempotentSender(w, 2)
+  const stopped = cluster.time.sleep(100).then(() => cluster.endBroker(1))
+  assert.equal(await send(0), 'NOT_ENOUGH_REPLICAS')
+  await cluster.time.until(stopped)
+  await cluster.startBroker(1)
+  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })

@@ -18,6 +18,7 @@ import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
 import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
 import type { AppendAnswer, AppendRequest } from './leader/partition-requests.ts'
+import { type BatchSequence, sequenceOf } from './leader/rejected-batches.ts'
 import { LogStart } from './log-start.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
@@ -308,6 +309,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       scratch: this.#scratch,
       diskless: this.logStart.tiers?.diskless ?? null,
       refusal: () => this.refusal,
+      onRejected: (batch, error) => this.#rejected(batch, error),
       onLostMarker: (producerId) => this.transactions.reportLostMarker(producerId),
     })
   }
@@ -417,10 +419,14 @@ export class Partition implements FollowedPartition, TieredPartition {
   append(request: AppendRequest): AppendAnswer {
     const refusal = this.refusal
     if (refusal === 'KAFKA_STORAGE_ERROR' && this.#isHomeless) return refuse(refusal, HOMELESS)
-    if (refusal !== null) return refuse(refusal)
-    const result = this.#leader!.appends.append(request)
-    if (result.kind !== 'refused') this.traffic.inBytes += request.end - request.at
+    const result = refusal === null ? this.#leader!.appends.append(request) : refuse(refusal)
+    if (result.kind === 'refused') this.#rejected(sequenceOf(request.buffer, request.at), result.error)
+    else this.traffic.inBytes += request.end - request.at
     return result
+  }
+
+  #rejected(batch: BatchSequence, error: ErrorName): void {
+    if (this.isTiered) this.#leader?.appends.rejected.add(batch, error)
   }
 
   /** The log, or the object store, has this leader epoch of another cluster, or of a later state of the metadata. */

@@ -13,8 +13,7 @@ import { EMPTY_LEASE, SKIPPED_LEASE } from '../../log/read-lease.ts'
 import { BlockLease } from '../../log/segment/segment-read.ts'
 import type { RemoteLog } from '../remote/remote-log.ts'
 import { inTime, type RemoteParts } from '../remote/remote-parts.ts'
-import type { DisklessPartition, DisklessRecords, KnownProducers, StoringBatch } from './diskless-records.ts'
-import { UnstoredBatches } from './unstored-batches.ts'
+import type { DisklessPartition, DisklessRecords, StoringBatch } from './diskless-records.ts'
 
 /** Some hundred references. */
 const REFERENCES_BYTES_MAX = 32 * 1024
@@ -30,7 +29,6 @@ export class DisklessLog implements DisklessRecords {
   readonly #parts: DisklessParts
   readonly #remote: Copies
   readonly #id: string
-  readonly #unstored = new UnstoredBatches()
 
   /** `remote`: the records that tiered storage has copied from shared objects. Those objects are deleted later. */
   constructor(partition: DisklessPartition, parts: DisklessParts, { remote }: { readonly remote: Copies }) {
@@ -46,20 +44,11 @@ export class DisklessLog implements DisklessRecords {
 
   store({ bytes, answer }: StoringBatch): boolean {
     const header = Buffer.from(bytes.subarray(0, BATCH_OVERHEAD))
-    const isTaken = this.#parts.writer.add({
+    return this.#parts.writer.add({
       partition: this.#id,
       bytes,
-      answer: (outcome) => {
-        if (outcome instanceof Error) this.#unstored.add(header)
-        answer(outcome instanceof Error ? outcome : formatReference(header, outcome))
-      },
+      answer: (outcome) => answer(outcome instanceof Error ? outcome : formatReference(header, outcome)),
     })
-    if (!isTaken) this.#unstored.add(header)
-    return isTaken
-  }
-
-  isEarly(reference: Buffer, producers: KnownProducers): boolean {
-    return this.#unstored.isOvertakenBy(reference, producers)
   }
 
   read(request: ReadRequest): Promise<ReadLease> {

@@ -4,7 +4,6 @@
  * store and load none of that code.
  */
 import type { Log, ReadLease, ReadRequest } from '../../log/log.ts'
-import type { ProducerStates } from '../../log/producers/producer-state.ts'
 import type { Uuid } from '../../metadata/image/metadata-image.ts'
 
 /** The partition, as its records in shared objects need it. */
@@ -24,8 +23,6 @@ export interface StoringBatch {
   readonly answer: (outcome: Buffer | Error) => void
 }
 
-export type KnownProducers = Pick<ProducerStates, 'remembersBatchesOf'>
-
 export interface DisklessRecords {
   /**
    * False if too much waits for the object store already: nothing is stored then. If that may happen soon, `whenRoom` says when the
@@ -33,8 +30,6 @@ export interface DisklessRecords {
    */
   store(batch: StoringBatch): boolean
   readonly whenRoom: Promise<void> | null
-  /** Whether an earlier batch of the producer was not stored, and has to come first: see unstored-batches.ts. Throws as `producers`. */
-  isEarly(reference: Buffer, producers: KnownProducers): boolean
   /** As `Log.read`, with the batches themselves in place of references. LATE_LEASE: the object store needs longer. */
   read(request: ReadRequest): Promise<ReadLease>
   /** The batch of a reference. Rejects with RemoteLogError. */

@@ -19,6 +19,7 @@ import type { DisklessRecords } from '../diskless/diskless-records.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { type AppendRules, type BatchRefusal, refuse, type ValidBatch, validateBatch } from './batch-validation.ts'
 import type { AppendAnswer, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
+import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batches.ts'
 import { TransactionGuards } from './transaction-guards.ts'
 
 export interface LeaderRules extends AppendRules {
@@ -47,6 +48,8 @@ export interface LeaderAppendsOptions {
   readonly diskless: DisklessRecords | null
   /** Why nothing can be appended now; null if it can. */
   readonly refusal: () => ErrorName | null
+  /** A batch was rejected after it had waited for the object store. A later role may lead by then. */
+  readonly onRejected: (batch: BatchSequence, error: ErrorName) => void
   /** An abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
   readonly onLostMarker: (producerId: number) => void
 }
@@ -55,6 +58,8 @@ const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until 
 
 export class LeaderAppends {
   readonly guards = new TransactionGuards()
+  /** They end with the role: another leader may accept the retries. */
+  readonly rejected = new RejectedBatches()
   readonly #leader: AppendingLeader
   readonly #log: Log
   readonly #probes: WithProbes['probes']
@@ -62,6 +67,7 @@ export class LeaderAppends {
   readonly #scratch: Scratch
   readonly #diskless: DisklessRecords | null
   readonly #refusal: () => ErrorName | null
+  readonly #onRejected: LeaderAppendsOptions['onRejected']
   readonly #onLostMarker: (producerId: number) => void
 
   constructor(leader: AppendingLeader, options: LeaderAppendsOptions) {
@@ -72,6 +78,7 @@ export class LeaderAppends {
     this.#scratch = options.scratch
     this.#diskless = options.diskless
     this.#refusal = options.refusal
+    this.#onRejected = options.onRejected
     this.#onLostMarker = options.onLostMarker
   }
 
@@ -114,6 +121,8 @@ export class LeaderAppends {
     }
     // After the guards: Kafka checks the transaction before the sequence, and a duplicate before both.
     if (sequence.kind === 'error') return refuse(sequence.error)
+    if (producerId >= 0 && this.rejected.isOvertakenBy(batch, at, log.producers))
+      return refuse('OUT_OF_ORDER_SEQUENCE_NUMBER')
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })
       const ended = forgotten && this.appendMarker(forgotten, { acks: 'internal', timeoutMs: 0 })
@@ -141,19 +150,20 @@ export class LeaderAppends {
       const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, guard }
       const refusal = this.#refusalOf(later)
       if (refusal !== null) return refusal
-      const isEarly = unlessFailing(() => objects.isEarly(reference, this.#log.producers))
-      if (isEarly === null) return refuse('KAFKA_STORAGE_ERROR')
-      if (isEarly) return refuse('OUT_OF_ORDER_SEQUENCE_NUMBER')
       return this.#appendValid(
         later,
         { kind: 'valid', buffer: reference, at: 0, logAppendTimeMs },
         this.#clock.wallMs(),
       )
     }
+    const sequence = sequenceOf(buffer, at)
     const isTaken = objects.store({
       bytes: buffer.subarray(at, at + batchSize(buffer, at)),
-      answer: (outcome) =>
-        resolve(outcome instanceof Error ? refuse('KAFKA_STORAGE_ERROR', outcome.message) : append(outcome)),
+      answer: (outcome) => {
+        const appended = outcome instanceof Error ? refuse('KAFKA_STORAGE_ERROR', outcome.message) : append(outcome)
+        if (appended.kind === 'refused') this.#onRejected(sequence, appended.error)
+        resolve(appended)
+      },
     })
     if (!isTaken) return refuse('KAFKA_STORAGE_ERROR', 'Too many records wait for the object store')
     return { kind: 'storing', result, whenRoom: objects.whenRoom }

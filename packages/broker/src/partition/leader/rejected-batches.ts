@@ -1,0 +1,51 @@
+/**
+ * Producers whose batch was rejected because of the object store or the ISR, while their next ones may be in flight. A log that does not know
+ * a producer accepts any sequence from it, so a later batch would overtake the rejected one. It is rejected too, and the producer retries both.
+ *
+ * Only tiered partitions record rejections: their object store makes them frequent. Other partitions behave as in Kafka.
+ */
+import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records/batch.ts'
+import type { ProducerStates } from '../../log/producers/producer-state.ts'
+
+/** The oldest are forgotten: their producers have retried, or have given up. */
+const PRODUCERS_MAX = 10_000
+const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
+
+export interface BatchSequence {
+  readonly producerId: number
+  readonly epoch: number
+  readonly sequence: number
+}
+
+export function sequenceOf(batch: Buffer, at: number): BatchSequence {
+  const producerId = batchProducerId(batch, at)
+  return { producerId, epoch: batchProducerEpoch(batch, at), sequence: batchBaseSequence(batch, at) }
+}
+
+export class RejectedBatches {
+  /** The first rejected batch of each producer. Null until there is one. */
+  #first: Map<number, BatchSequence> | null = null
+
+  add(batch: BatchSequence, error: ErrorName): void {
+    const { producerId, epoch, sequence } = batch
+    if (producerId < 0 || sequence < 0 || !TRANSIENT.includes(error)) return
+    this.#first ??= new Map()
+    const known = this.#first.get(producerId)
+    if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence <= sequence))) return
+    this.#first.delete(producerId)
+    this.#first.set(producerId, batch)
+    if (this.#first.size > PRODUCERS_MAX) this.#first.delete(this.#first.keys().next().value!)
+  }
+
+  /** For a batch that is about to be appended: whether it would come before one that is still missing. */
+  isOvertakenBy(batch: Buffer, at: number, producers: Pick<ProducerStates, 'remembersBatchesOf'>): boolean {
+    const known = this.#first?.get(batchProducerId(batch, at))
+    if (known === undefined) return false
+    const isMissing = known.epoch === batchProducerEpoch(batch, at) && batchBaseSequence(batch, at) > known.sequence
+    // The log checks the sequences of producers that it knows.
+    if (isMissing && !producers.remembersBatchesOf(known.producerId)) return true
+    this.#first!.delete(known.producerId)
+    return false
+  }
+}
