@@ -12,7 +12,7 @@
  *
  * A new leader does not know at first how much is committed. Until its high watermark has reached the start of its epoch,
  * requests for the end of the log, or beyond the high watermark, get OFFSET_NOT_AVAILABLE (KIP-207). Otherwise a consumer
- * could see the end of the log move back.
+ * could see the end of the log move back. The same holds until the leader of a tiered partition has compared its log with the object store.
  *
  * A search by time reads the log. The searches of one request run one after the other.
  */
@@ -137,7 +137,8 @@ async function listOne(
   // A follower learns its tiered start from a leader, and the controller needs its answer to elect one.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
-  const isLagging = request.replicaId === CONSUMER && partition.leaderRole?.lagsBehindElection === true
+  const isLagging =
+    request.replicaId === CONSUMER && (partition.leaderRole?.lagsBehindElection === true || partition.isEndUnknown)
   try {
     const found = isLagging && timestamp === LATEST ? NOT_FOUND : await find(partition, timestamp, bound)
     if (found !== NOT_FOUND || !isLagging || FOUND_NOWHERE.has(timestamp)) return found

@@ -57,7 +57,7 @@ function endOf(
   if (epochError) return epochError
   if (!partition.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // Elected while it cuts its log: in a moment it knows.
-  if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
+  // It was elected while it truncates its log, or has yet to compare the log with the object store.
+  if (!partition.log.isUsable || partition.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   return partition.log.leaderEpochs.endOffsetFor(asked.leaderEpoch, partition.logEndOffset) ?? NOTHING_KNOWN
 }

@@ -229,6 +229,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1
   }
+  /** See `Tiers.isEndUnknown`. Readers may have valid positions beyond the end of this leader's log. */
+  get isEndUnknown(): boolean {
+    return this.isTiered && this.isLeader && this.logStart.tiers!.isEndUnknown
+  }
   /** `remote.storage.enable` */
   get isTiered(): boolean {
     return this.#rules.remote !== null
@@ -397,8 +401,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Why nothing can be appended here now; null if it can. */
   get refusal(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
-    if (!this.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
-    if (this.isTiered && this.logStart.tiers!.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+    if (!this.isLeader || this.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while it cuts its log: what is in the log now may be gone in a moment.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
@@ -406,9 +409,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** A new leader compares its log with the object store, and will accept batches in a moment. This is true for seconds at most. */
   get isComparing(): boolean {
-    return (
-      this.isTiered && this.isLeader && this.remote?.comparison.isRecent === true && this.logStart.tiers!.isEndUnknown
-    )
+    return this.remote?.comparison.isRecent === true && this.isEndUnknown
   }
 
   /** Without an object store, this broker has no place for the records of a diskless partition. */

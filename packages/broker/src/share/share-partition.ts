@@ -141,6 +141,8 @@ export class SharePartition implements PartitionListener {
     const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
+    // Otherwise the state would be fitted to a log that lacks the records of the object store.
+    if (this.partition.logStart.isUnknown || this.partition.isEndUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
     probes?.reach('share.load-begun')
     const read = await readStoredState(this.#options, { leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs }).catch(
       errorOf,
@@ -168,10 +170,10 @@ export class SharePartition implements PartitionListener {
   }
 
   changed(): void {
-    const { isLeader, isOffline, leaderEpoch, logStartOffset } = this.partition
+    const { isLeader, isOffline, leaderEpoch, logStart, logStartOffset } = this.partition
     // With an epoch in between, another broker may have led and delivered the same records.
     const hasLedSince = isLeader && leaderEpoch <= this.#leaderEpoch + 1
-    if (!hasLedSince || isOffline) return this.#end('NOT_LEADER_OR_FOLLOWER')
+    if (!hasLedSince || isOffline || logStart.isUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
     if (this.#records === null || logStartOffset <= this.#records.startOffset) return
     const { probes, settings, counters, logger } = this.#options

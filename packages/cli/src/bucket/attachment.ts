@@ -21,6 +21,7 @@ import {
 } from '@ottla/broker/bucket/bucket.ts'
 import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { isRetriable } from '@ottla/client/retry.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, json, Progress } from '../output.ts'
@@ -63,8 +64,8 @@ type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & {
 const POLL_MS = 250
 /** The brokers may just have started. */
 const LEASE_POLLS_MAX = 20
-/** Two minutes, which includes a leader's wait for the lease on the object store. */
-const POLLS_MAX = 480
+/** It includes a leader's wait for the lease on the object store. */
+const SERVING_TIMEOUT_MS = 120_000
 /** Valid, so that a cluster which cannot attach topics says so before anything is copied. */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
@@ -209,25 +210,19 @@ function bytesOf(segments: RecoveredPartition['segments']): number {
 /** Success is what the brokers serve, not what was copied. */
 async function awaitLeaders(
   { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
-  { context: { signal }, client, target: { timers } }: AttachmentOptions,
+  { context: { signal }, client }: AttachmentOptions,
 ): Promise<void> {
   const filled = copied.filter(({ endOffset }) => endOffset > 0)
-  for (let attempt = 1; ; attempt++) {
-    const ends = await listOffsets(
-      client,
-      filled.map(({ partition }) => ({ topic, partition, at: 'end' }) as const),
-      { signal },
-    )
-    const served = new Map(ends.map(({ partition, offset }) => [partition, offset]))
-    const lagging = filled.find(({ partition, endOffset }) => (served.get(partition) ?? -1) < endOffset)
-    if (lagging === undefined) break
-    if (attempt === POLLS_MAX) {
-      throw new CommandError(
-        `the topic was created, but partition ${lagging.partition} does not serve its records yet. Check the log of its leader`,
-      )
-    }
-    await timers.sleep(POLL_MS, { signal })
-  }
+  const queries = filled.map(({ partition }) => ({ topic, partition, at: 'end' }) as const)
+  // A leader reports its end only after it has read its manifest.
+  const ends = await listOffsets(client, queries, { timeoutMs: SERVING_TIMEOUT_MS, signal }).catch((error) => {
+    if (isRetriable(error)) return []
+    throw error
+  })
+  if (filled.every(({ endOffset }, at) => (ends[at]?.offset ?? -1) >= endOffset)) return
+  throw new CommandError(
+    'the topic was created, but not all partitions serve their records yet. Check the logs of their leaders',
+  )
 }
 
 /** A partition that is attached without records has a placeholder before its start offset. */

@@ -112,6 +112,9 @@ function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
   if (mayHaveNewLeader && !isServedWithoutSession(found, asked))
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   const diverging = divergence(found, asked)
+  // The object store may have the records that this consumer has read, and more.
+  if (!fetch.isFollower && (diverging !== null || isOutOfRange(found, asked)) && found.isEndUnknown)
+    return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
   // A follower that has copied a compacted log does not know epochs without records. It has everything that the consumer has read.
   const lacksRead = diverging !== null && diverging.endOffset < asked.fetchOffset

@@ -1,0 +1,93 @@
+/** Readers of a leader whose log is older than the object store, before it has read its manifest: none loses its position. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { incrementalAlterConfigs } from '@ottla/client/admin/configs.ts'
+import { electLeaders, listOffsets } from '@ottla/client/admin.ts'
+import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
+import { errorName } from '@ottla/protocol/errors.ts'
+import { PLACE, TOPIC, tieredWorld } from './tiered-world.ts'
+
+type World = Awaited<ReturnType<typeof tieredWorld>>
+
+/** Broker 2 has the first `kept` of ten records, and the object store has nine. `atSeven` runs when there are seven. */
+async function withStaleReplica(kept: number, atSeven?: (w: World) => Promise<void>): Promise<World> {
+  const w = await tieredWorld({ replicas: [1, 2] })
+  await w.put(kept)
+  await w.cluster.stopBroker(2)
+  await w.put(7 - kept)
+  await atSeven?.(w)
+  await w.put(3)
+  await w.cluster.time.run(5000)
+  return w
+}
+
+/** Resolves with the jobs that a share consumer gets during `meanwhile` and the 30 s after it. */
+async function jobs({ cluster: { time }, client }: World, meanwhile?: () => Promise<void>): Promise<number[]> {
+  const numbers: number[] = []
+  const consumer = ShareConsumer.join(client, { group: 'queue', topics: [TOPIC] })
+  const stop = new AbortController()
+  const ended = consumer.forEach(({ value }) => void numbers.push(Number.parseInt(`${value}`, 10)), {
+    signal: stop.signal,
+  })
+  await meanwhile?.()
+  await time.run(30_000)
+  stop.abort()
+  await time.until(ended.catch(() => undefined))
+  await time.until(consumer.leave())
+  return numbers
+}
+
+async function loseLeader({ cluster }: World): Promise<void> {
+  cluster.crashBroker(1, { power: false })
+  cluster.replaceDisk(1)
+  for (const id of [2, 1]) await cluster.startBroker(id)
+  await cluster.time.run(1000)
+}
+
+async function electStaleReplica({ cluster, client, held }: World): Promise<void> {
+  cluster.objects.latencyMs.get = 1000
+  const elected = electLeaders(client, 'unclean', { partitions: [PLACE] })
+  await cluster.time.untilTrue(() => held(2)?.isLeader === true)
+  void elected.catch(() => undefined)
+}
+
+for (const kept of [0, 2]) {
+  test(`a leader with ${kept} records does not send a consumer back from an uploaded offset`, async () => {
+    await using w = await withStaleReplica(kept)
+    const { time } = w.cluster
+    await loseLeader(w)
+    await electStaleReplica(w)
+    const leader = await time.until(w.client.connections.to(2, 'main'))
+    const fetch = async (lastFetchedEpoch: number) => {
+      const partitions = [{ partition: 0, fetchOffset: 7, lastFetchedEpoch, partitionMaxBytes: 1000 }]
+      const request = { maxWaitMs: 0, minBytes: 0, topics: [{ topic: TOPIC, partitions }] }
+      const { responses } = await leader.request(Fetch, request, { versionMax: 12 })
+      return errorName(responses[0]!.partitions[0]!.errorCode)
+    }
+    const validate = async () => {
+      const topics = [{ topic: TOPIC, partitions: [{ partition: 0, leaderEpoch: 0 }] }]
+      return errorName((await leader.request(OffsetForLeaderEpoch, { topics })).topics[0]!.partitions[0]!.errorCode)
+    }
+    const errors = await time.until(Promise.all([fetch(-1), fetch(0), validate()]))
+    assert.deepEqual(errors, Array(3).fill('NOT_LEADER_OR_FOLLOWER'))
+    const [end] = await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }]))
+    assert.equal(end!.offset, 9)
+  })
+
+  test(`a leader with ${kept} records delivers the unfinished jobs that were uploaded, and no finished ones`, async () => {
+    await using w = await withStaleReplica(kept, async (world) => {
+      const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
+      const resource = { type: 'group', name: 'queue' } as const
+      await world.cluster.time.until(incrementalAlterConfigs(world.client, [{ resource, changes }]))
+      assert.equal((await jobs(world)).length, 7)
+    })
+    await loseLeader(w)
+    const delivered = await jobs(w, async () => {
+      await w.cluster.time.run(20_000)
+      await electStaleReplica(w)
+    })
+    assert.deepEqual(delivered, [7, 8])
+  })
+}
