@@ -13,7 +13,7 @@ import { buildMirrorEndBatch } from '@ottla/protocol/records/batch-builder.ts'
 import type { Partition } from '../partition/partition.ts'
 import { LinkReader } from './link-reader.ts'
 
-const EMPTY = { index: 0, logStartOffset: 0, logEndOffset: 0, highWatermark: 0, lastRecordEpoch: -1 }
+const EMPTY = { index: 0, logStartOffset: 0, logEndOffset: 0, highWatermark: 0, lastRecordEpoch: -1, log: {} }
 
 /** An empty mirror that this broker leads. `steps` records each copied batch, and each end of the mirror. */
 function ledMirror(fields: object): { partition: Partition; steps: string[] } {

@@ -241,7 +241,7 @@ export class LinkReader implements AsyncDisposable {
   }
 
   #refused(mirror: Mirror, refusal: BatchRefusal): void {
-    if (refusal.error === 'CORRUPT_MESSAGE')
+    if (refusal.error === 'CORRUPT_MESSAGE' && !mirror.isPositionStale)
       mirror.fail(`The source has sent a batch that overlaps with the copy: ${COPY_AGAIN}`, null)
     // A new image or another log follows.
     else if (refusal.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'

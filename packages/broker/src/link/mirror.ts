@@ -37,6 +37,8 @@ export class Mirror {
   isSkipping = false
   /** The batches fetched below this offset are known to continue this log, and not to be of a recreated topic. */
   verifiedOffset = 0
+  /** `Log.truncations` at the last `begin`. */
+  #truncations = 0
   /** Since when the source has had a record that is missing here. Null: nothing is missing. */
   #behindSinceMs: number | null = null
   #sourceOffset = -1
@@ -54,6 +56,7 @@ export class Mirror {
     const { topicName: topic, index: partition, logEndOffset, lastRecordEpoch } = this.partition
     this.isSkipping = offset > logEndOffset
     this.verifiedOffset = 0
+    this.#truncations = this.partition.log.truncations
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
     // The source says so if it lacks records that this copy has.
@@ -82,6 +85,11 @@ export class Mirror {
       const place = { baseOffset: offset - aborted.length + index, leaderEpoch, timestampMs }
       return buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, ...place })
     })
+  }
+
+  /** Whether the log was restarted since the copy began: a tiered log continues after the records of the object store. */
+  get isPositionStale(): boolean {
+    return this.partition.log.truncations !== this.#truncations
   }
 
   fail(reason: string, retryAfterMs: number | null): void {

@@ -1,0 +1,42 @@
+/** A tiered topic that a link copies from another cluster. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { seededRandom } from '@ottla/base/random.ts'
+import { isCaughtUp, LinkedClusters, produce } from '@ottla/broker/testing/linked-clusters.ts'
+import { StillWorld } from '@ottla/broker/testing/still-world.ts'
+import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
+import { createTopics } from '@ottla/client/admin.ts'
+import { copyOf, restore } from './disk-copy.ts'
+import { DATA_DIRECTORY } from './machine.ts'
+
+test('a restored mirror continues its copy after the uploaded records', async () => {
+  await using clusters = await LinkedClusters.start({}, TIERED_BROKER)
+  const { time, network, there } = clusters
+  const put = (count: number) => produce(clusters, there, Array(count).fill('v'.repeat(600)))
+  await clusters.until(createTopics(there, [{ name: 'orders', configs: { 'internal.segment.bytes': '1000' } }]))
+  await put(2)
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(2))
+  await clusters.set(
+    { type: 'topic', name: 'orders' },
+    { 'remote.storage.enable': 'true', 'internal.segment.bytes': '1000' },
+  )
+  await time.run(3000)
+  clusters.own = await clusters.own.restart()
+  const files = copyOf(clusters.own.disk, DATA_DIRECTORY)
+  const entries = new Map([...clusters.own.content.entries].filter(([, { leaseEpoch }]) => leaseEpoch === null))
+  const content = { ...clusters.own.content, entries, history: [] }
+  await put(8)
+  await time.run(5000)
+  const { objects } = clusters.own
+  for (const world of [clusters.own, clusters.source]) await clusters.until(world[Symbol.asyncDispose]())
+  const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
+  restore(disk, files)
+  const settings = { ...TIERED_BROKER, 'advertised.listeners': 'PLAINTEXT://own:9092' }
+  clusters.own = await StillWorld.start({ time, network, host: 'own', settings, disk, content, objects })
+  await time.run(5000)
+  assert.equal((await clusters.mirrors())[0]!.endOffset, 9)
+  clusters.source = await clusters.source.restart()
+  await clusters.reach(isCaughtUp(10))
+})
