@@ -212,3 +212,16 @@ test('producers whose batches are on their way to the object store when their br
   await cluster.stopBroker(leader)
   assert.deepEqual([...new Set(await cluster.time.until(Promise.all(answers)))], ['NOT_LEADER_OR_FOLLOWER'])
 })
+
+test('an upload that ends after the sweep of its deleted topic is deleted by the next sweep', async () => {
+  await using w = await tieredWorld({ replicas: [1] })
+  const { cluster } = w
+  await w.put(2)
+  await cluster.time.run(5000)
+  cluster.objects.segmentUploadMs = 20_000
+  await w.put(1)
+  await cluster.time.run(2000)
+  await cluster.time.until(deleteTopics(w.client, [TOPIC]))
+  await cluster.time.run(660_000)
+  assert.deepEqual(await w.objects(), [])
+})

@@ -29,7 +29,7 @@ const SEEN_MAX = 100_000
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
   #topics: MetadataImage['topicsById'] | null = null
-  /** Topics that have gone while this broker ran. */
+  /** Topics that have gone while this broker ran. They stay after their sweep, as an upload may still be in flight. */
   readonly #seen = new Set<Uuid>()
   /** When this broker has first missed a topic that it has not seen go. */
   readonly #missing = new Map<Uuid, number>()
@@ -93,7 +93,6 @@ export class DeletedTopics {
       await store.delete(page.map(({ key }) => key))
       count += page.length
     }
-    this.#seen.delete(topicId)
     this.#missing.delete(topicId)
     logger.info('Deleted the objects of a topic that is gone', { prefix, objects: count })
   }
