@@ -14,7 +14,7 @@ import {
   type SharePartitionId,
   type SharePartitionState,
 } from './share-partition-state.ts'
-import { plainBatches } from './stored-records.ts'
+import { batchesBesidePacked, plainBatches } from './stored-records.ts'
 
 /** What a result says that has failed. */
 const NOT_READ: SharePartitionState = { ...NO_STATE, startOffset: 0 }
@@ -87,10 +87,10 @@ export function summarizeStates(coordinator: ShareCoordinator, request: RequestO
 }
 
 function readFields(state: SharePartitionState) {
-  const { stateEpoch, startOffset, writerEpoch, dueIndex, batches } = state
+  const { stateEpoch, startOffset, writerEpoch, dueIndex } = state
   const plain = plainBatches(state, PLAIN_RUNS_MAX)
   const finished = plain === null ? state.finished.encode().bytes : null
-  return { stateEpoch, startOffset, writerEpoch, dueIndex, finished, stateBatches: plain ?? batches }
+  return { stateEpoch, startOffset, writerEpoch, dueIndex, finished, stateBatches: plain ?? batchesBesidePacked(state) }
 }
 
 function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }: SharePartitionState) {

@@ -63,6 +63,14 @@ export function plainBatches({ batches, finished }: StoredRecords, runsMax: numb
   return mergedBatches(batches, packed, -1)
 }
 
+/**
+ * The batches that go with a packed set in a reply. They include its last offset: a leader that ignores the set must still notice that an
+ * unclean election has truncated the log below it, or the new records at these offsets would count as finished.
+ */
+export function batchesBesidePacked({ batches, finished }: StoredRecords): readonly StateBatch[] {
+  return mergedBatches(batches, [{ firstOffset: finished.end - 1, lastOffset: finished.end - 1, ...PACKED }], -1)
+}
+
 function isFinal({ deliveryState }: StateBatch): boolean {
   return deliveryState === 2 || deliveryState === 4
 }
