@@ -290,6 +290,19 @@ test('a full index that merges its ranges is counted and logged', () => {
   assert.deepEqual([counters.indexCoarsenings, logger.lines.length], [1, 1])
 })
 
+test('the finished ranges of a stale index are removed a few at a time, and hide no due record', () => {
+  const ranges = Array.from({ length: 1_000 }, (_, i) => ({ first: i * 100, last: i * 100, dueMs: i % 2 ? 5 : 1_000 }))
+  const finished = ranges.slice(0, -1).map(({ first, dueMs }) => {
+    return { firstOffset: first + (dueMs === 5 ? 0 : 1), lastOffset: first + 99, deliveryState: 2, deliveryCount: 1 }
+  })
+  const index = { endOffset: 99_901, rangeSize: 64, ranges }
+  const records = new InFlightRecords({ startOffset: 0, batches: finished }, { index })
+  const version = records.indexVersion!
+  assert.equal(records.nextDueMs(10), 11, 'The search continues at once')
+  assert.ok(records.indexVersion! - version <= 16, `${records.indexVersion! - version} ranges in one call`)
+  assert.equal(Array.from({ length: 100 }, () => records.nextOffset(10)).at(-1), 99_900)
+})
+
 test('a new leader stores the number of finished records again, which may miss those of an unconfirmed write', () => {
   const batches = [{ firstOffset: 1, lastOffset: 3, deliveryState: 2, deliveryCount: 1 }]
   const records = new InFlightRecords({ startOffset: 0, batches })

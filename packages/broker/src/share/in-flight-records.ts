@@ -41,6 +41,8 @@ export interface InFlightOptions {
 const COUNT_MAX = 0x7fff_ffff
 /** So many ranges get their dead letters at a time. */
 const DEAD_RANGES_MAX = 1_000
+/** A search for a due record removes at most so many finished ranges. A stored index may have thousands, and each costs a pass over it. */
+const STALE_RANGES_MAX = 8
 
 export class InFlightRecords {
   /** How many records were rejected, reached the delivery limit, or were deleted unfinished. */
@@ -136,9 +138,11 @@ export class InFlightRecords {
     return this.#totals.inFlight < recordsInFlightMax && this.#finished.hasCapacity
   }
 
-  /** The first waiting record of the range that is due for longest. Infinity if there is none. */
+  /** The first waiting record of the range that is due for longest. Infinity if there is none, or the search continues at `nextDueMs`. */
   #firstDue(nowMs: number): number {
+    let removed = 0
     for (let range = this.#index.earliest; range !== undefined && range.dueMs <= nowMs; range = this.#index.earliest) {
+      if (removed++ === STALE_RANGES_MAX) break
       let at = this.#finished.unfinishedFrom(range.first).first
       while (at <= range.last && this.#spans.at(at).state !== 'idle') {
         at = this.#finished.unfinishedFrom(this.#spans.at(at).last + 1).first
@@ -151,8 +155,9 @@ export class InFlightRecords {
 
   /** When more records may be due, in wall ms. Infinity: there are none, or the index has due ones already. */
   nextDueMs(nowMs: number): number {
-    const later = (dueMs = Infinity): number => (dueMs > nowMs ? dueMs : Infinity)
-    const indexedMs = this.#firstDue(nowMs) === Infinity ? later(this.#index.earliest?.dueMs) : Infinity
+    const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
+    const isDue = this.#firstDue(nowMs) !== Infinity
+    const indexedMs = isDue ? Infinity : Math.max(nowMs + 1, this.#index.earliest?.dueMs ?? Infinity)
     return this.#totals.available.reduce((first, { dueMs }) => Math.min(first, later(dueMs)), indexedMs)
   }
 
