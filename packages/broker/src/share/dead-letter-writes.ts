@@ -12,7 +12,7 @@ export interface DeadLetterWritesOptions {
   readonly logger: Logger
   /** The records that need a dead letter. */
   readonly pending: () => readonly DeadRange[]
-  /** A write has ended. `stored` is empty if it has failed. */
+  /** A write has ended. If it has failed, `stored` has the records whose letters were stored before that. */
   readonly onEnded: (stored: readonly DeadRange[]) => void
 }
 
@@ -47,22 +47,29 @@ export class DeadLetterWrites {
   async #write(ranges: readonly DeadRange[]): Promise<void> {
     const { source, deadLetters, onEnded } = this.#options
     this.isWriting = true
-    const error = await deadLetters.write(source, ranges).then(
-      () => null,
-      (cause: Error) => cause,
-    )
+    const stored: DeadRange[] = []
+    let error: Error | null = null
+    try {
+      for await (const part of deadLetters.write(source, ranges)) {
+        // The next leader writes the rest.
+        if (this.#isStopped) break
+        stored.push(...part)
+      }
+    } catch (cause) {
+      error = cause as Error
+    }
     this.isWriting = false
     if (this.#isStopped) return
     if (error === null) this.#failures = 0
     else this.#retryLater(error, ranges[0]!.first)
-    onEnded(error === null ? ranges : [])
+    onEnded(stored)
   }
 
   #retryLater(error: Error, offset: number): void {
     const { source, timers, logger } = this.#options
     if (this.#failures % FAILURES_PER_WARNING === 0) {
       logger.warn(
-        'Cannot write dead letters. Their records stay unfinished and count against share.partition.max.record.locks until a retry succeeds. Check errors.deadletterqueue.topic.name of the group, and that this topic has errors.deadletterqueue.group.enable=true',
+        'Cannot write dead letters. Their records stay unfinished and count against share.partition.max.record.locks until a retry succeeds. Check errors.deadletterqueue.topic.name of the group, that this topic has errors.deadletterqueue.group.enable=true, and that the records can be read',
         {
           ...taskFields('dead-letters'),
           group: source.id.groupId,

@@ -39,7 +39,8 @@ test('a dead letter has the value of its record, also if the object store needs 
   } as unknown as DeadLetterParts
   const id = { groupId: 'g', topicId: 't', partition: 0 }
   const givenUp = [{ first: 0, last: 0, deliveryCount: 5, cause: 'exhausted' } as const]
-  await time.until(new DeadLetters(parts).write({ id, partition: source as unknown as Partition }, givenUp))
+  const writing = new DeadLetters(parts).write({ id, partition: source as unknown as Partition }, givenUp)
+  await time.until(Array.fromAsync(writing))
   assert.deepEqual(logger.lines, [])
   assert.deepEqual(
     letters.flatMap((batch) => [...recordsOf(batch)].map(({ value }) => String(value))),

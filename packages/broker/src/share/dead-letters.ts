@@ -1,7 +1,7 @@
 /**
  * Writes a record to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic must
  * allow it. A letter has the place of its record and the reason in its headers, under Kafka's names. If the group wants it, the letter also
- * has the record's key, value and headers, unless they cannot be read or are too large for the topic.
+ * has the record's key, value and headers, unless they are deleted, corrupt or too large for the topic.
  *
  * A record is finished only after its letter is stored (dead-letter-writes.ts). So a letter can be written twice.
  */
@@ -14,11 +14,13 @@ import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records/batch-builder.ts'
 import type { BrokerConfig } from '../config.ts'
+import { CorruptLogError } from '../log/log-errors.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { WithProbes } from '../probes/probes.ts'
 import type { DeadRange } from './delivery-types.ts'
+import { isUndecodable } from './due-times.ts'
 import { RecordCopies, type RecordCopy } from './record-copies.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartitionId } from './share-persister.ts'
@@ -72,33 +74,33 @@ export class DeadLetters {
     this.#parts = parts
   }
 
-  /** Rejects if some letters may not be stored. Does nothing if the group has no topic for them. */
-  async write(source: DeadLetterSource, ranges: readonly DeadRange[]): Promise<void> {
+  /**
+   * Yields the parts of `ranges` whose letters are stored, in their order. Throws if the remaining letters may not be stored. Writes nothing
+   * if the group has no topic for them.
+   */
+  async *write(source: DeadLetterSource, ranges: readonly DeadRange[]): AsyncGenerator<readonly DeadRange[]> {
     const { settings, counts, probes } = this.#parts
     const { deadLetterTopic: name, copiesDeadLetters } = settings(source.id.groupId)
-    if (name === '') return
+    if (name === '') return yield ranges
     probes?.reach('share.dead-letter-begun')
-    const size = ranges.reduce((sum, range) => sum + letterCount(range), 0)
+    let left = ranges.reduce((sum, range) => sum + letterCount(range), 0)
     try {
       const topic = await this.#topicOf(name)
-      let [letters, bytes]: [Letter[], number] = [[], 0]
-      for await (const letter of this.#lettersOf(source, ranges, { isCopied: copiesDeadLetters })) {
-        letters.push(letter)
-        bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
-        if (bytes < BATCH_BYTES && letters.length < BATCH_LETTERS) continue
-        await this.#store(topic, source, letters)
-        ;[letters, bytes] = [[], 0]
+      for await (const letters of inBatches(this.#lettersOf(source, ranges, { isCopied: copiesDeadLetters }))) {
+        for await (const stored of this.#store(topic, source, letters)) {
+          counts.written += stored.length
+          left -= stored.length
+          yield rangesOf(stored)
+        }
       }
-      if (letters.length > 0) await this.#store(topic, source, letters)
     } catch (error) {
-      counts.failed += size
+      counts.failed += left
       throw error
     }
-    counts.written += size
     probes?.reach('share.dead-letter-written')
   }
 
-  /** `ranges` are ascending. If a record cannot be read, the rest of its range is not copied either. */
+  /** `ranges` are ascending. If a record is corrupt, the rest of its range is not copied either. */
   async *#lettersOf(
     source: DeadLetterSource,
     ranges: readonly DeadRange[],
@@ -112,10 +114,11 @@ export class DeadLetters {
         try {
           if (isRead) copied = await copies.at(offset)
         } catch (error) {
+          if (!isPermanent(error)) throw error
           isRead = false
           this.#warnUnreadable(source, { offset, error })
         }
-        yield { headers: headersOf(source, range, offset), copied }
+        yield { range, offset, copied }
       }
     }
   }
@@ -128,11 +131,15 @@ export class DeadLetters {
     })
   }
 
-  /** In one batch, if `max.message.bytes` of the topic allows it. */
-  async #store(topic: TopicImage, source: DeadLetterSource, letters: readonly Letter[]): Promise<void> {
+  /** In one batch, if `max.message.bytes` of the topic allows it. Yields the letters of each batch that is stored. */
+  async *#store(
+    topic: TopicImage,
+    source: DeadLetterSource,
+    letters: readonly Letter[],
+  ): AsyncGenerator<readonly Letter[]> {
     const builder = new BatchBuilder({ bytesMax: Infinity })
     const timestampMs = this.#parts.clock.wallMs()
-    for (const { headers, copied } of letters) {
+    for (const { range, offset, copied } of letters) {
       // A record that was sent back from the dead letters may still have the headers of its previous letter.
       const own = copied?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
       builder.append({
@@ -140,19 +147,20 @@ export class DeadLetters {
         key: null,
         value: null,
         ...copied,
-        headers: [...own, ...headers],
+        headers: [...own, ...headersOf(source, range, offset)],
       })
     }
     const place = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
     try {
       await this.#produce(place, Buffer.from(builder.build()))
+      yield letters
     } catch (error) {
       const [letter] = letters
       if (!isTooLarge(error) || (letters.length === 1 && letter!.copied === null)) throw error
-      if (letters.length === 1) return this.#store(topic, source, [{ ...letter!, copied: null }])
+      if (letters.length === 1) return yield* this.#store(topic, source, [{ ...letter!, copied: null }])
       const middle = letters.length >> 1
-      await this.#store(topic, source, letters.slice(0, middle))
-      await this.#store(topic, source, letters.slice(middle))
+      yield* this.#store(topic, source, letters.slice(0, middle))
+      yield* this.#store(topic, source, letters.slice(middle))
     }
   }
 
@@ -201,11 +209,36 @@ export class DeadLetters {
   }
 }
 
+async function* inBatches(letters: AsyncIterable<Letter>): AsyncGenerator<readonly Letter[]> {
+  let [batch, bytes]: [Letter[], number] = [[], 0]
+  for await (const letter of letters) {
+    batch.push(letter)
+    bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
+    if (bytes < BATCH_BYTES && batch.length < BATCH_LETTERS) continue
+    yield batch
+    ;[batch, bytes] = [[], 0]
+  }
+  if (batch.length > 0) yield batch
+}
+
+/** The records that these consecutive letters stand for. */
+function rangesOf(letters: readonly Letter[]): DeadRange[] {
+  return Array.from(
+    Map.groupBy(letters, ({ range }) => range),
+    ([range, own]) =>
+      letterCount(range) === 1 ? range : { ...range, first: own[0]!.offset, last: own.at(-1)!.offset },
+  )
+}
+
 function letterCount({ first, last, cause }: DeadRange): number {
   return cause === 'deleted' && last - first >= DELETED_LETTERS_MAX ? 1 : last - first + 1
 }
 
-function headersOf({ id, partition }: DeadLetterSource, range: DeadRange, offset: number): Letter['headers'] {
+function headersOf(
+  { id, partition }: DeadLetterSource,
+  range: DeadRange,
+  offset: number,
+): NonNullable<NewRecord['headers']> {
   const header = (name: string, value: string | number) => ({ key: `${HEADER_PREFIX}${name}`, value: String(value) })
   return [
     header('topic', partition.topicName),
@@ -218,11 +251,17 @@ function headersOf({ id, partition }: DeadLetterSource, range: DeadRange, offset
   ]
 }
 
+/** Whether no retry can read the record. */
+function isPermanent(error: unknown): boolean {
+  return error instanceof CorruptLogError || isUndecodable(error)
+}
+
 function isTooLarge(error: unknown): boolean {
   return error instanceof ProtocolError && ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'].includes(error.error)
 }
 
 interface Letter {
-  readonly headers: NonNullable<NewRecord['headers']>
+  readonly range: DeadRange
+  readonly offset: number
   readonly copied: RecordCopy | null
 }

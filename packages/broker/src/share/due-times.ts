@@ -58,12 +58,17 @@ export class DueTimes {
       return delayedRanges(reader, rules)
     } catch (error) {
       // The consumer finds the damage as well, and says so.
-      const isUnreadable =
-        error instanceof DecompressionError || error instanceof RecordFormatError || error instanceof MissingModuleError
-      if (isUnreadable) return []
+      if (isUndecodable(error)) return []
       throw error
     }
   }
+}
+
+/** Whether the error says that this broker cannot decode the records of a batch. */
+export function isUndecodable(error: unknown): boolean {
+  return (
+    error instanceof DecompressionError || error instanceof RecordFormatError || error instanceof MissingModuleError
+  )
 }
 
 function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): readonly DelayedRange[] {

@@ -47,6 +47,8 @@ export class RecordCopies {
     await nextTurn(this.#timers)
     for (let late = 0; late <= LATE_READS_MAX; late++) {
       if (offset < this.#partition.logStartOffset) return null
+      // A new leader's high watermark may be behind that of the previous one. The read would be empty.
+      if (offset >= this.#partition.highWatermark) throw new Error('The high watermark has not reached the record yet')
       const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
       // The object store needs longer, and the next read continues with what has arrived.
       if (lease === LATE_LEASE) continue

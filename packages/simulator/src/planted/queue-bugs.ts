@@ -128,7 +128,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/share/dead-letter-writes.ts',
-        from: 'onEnded(error === null ? ranges : [])',
+        from: 'onEnded(stored)',
         to: 'onEnded(ranges)',
       },
     ],
