@@ -7,11 +7,12 @@ import type { ShareSettings } from './share-settings.ts'
 /** Rejects with KAFKA_STORAGE_ERROR. */
 export async function initialOffset(
   partition: Partition,
-  reset: ShareSettings['offsetReset'],
+  { offsetReset: reset, hasDeadLetters }: ShareSettings,
   clock: Clock,
 ): Promise<number> {
   if (reset === 'latest') return partition.highWatermark
-  if (reset === 'earliest') return partition.logStartOffset
+  // Jobs may have expired while they waited for the first worker. Below the log start offset, they get dead letters as deleted records.
+  if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
   try {
     const found = await partition.reads.timestamps.offsetForTimestamp(clock.wallMs() - reset)
     return Math.min(found?.offset ?? partition.highWatermark, partition.highWatermark)

@@ -9,7 +9,6 @@
  * consumers have are available again there.
  */
 import { deferred } from '@ottla/base/deferred.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
@@ -37,7 +36,6 @@ export interface SharePartitionOptions extends StoredStateOptions {
   readonly counters: ShareCounters
   readonly deadLetters: Pick<DeadLetters, 'write'>
   readonly timers: Timers
-  readonly logger: Logger
   /** Settles when the share partition before this one has ended its last write. */
   readonly after: Promise<unknown>
   /** Called once. From now on every request gets the error. */

@@ -1,4 +1,5 @@
 /** Reads the stored state of a share partition for a leader, and checks it against that leader's log. */
+import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { WithProbes } from '../probes/probes.ts'
@@ -14,18 +15,27 @@ export interface StoredStateOptions extends WithProbes {
   readonly persister: SharePersister
   readonly settings: () => ShareSettings
   readonly clock: Clock
+  readonly logger: Logger
 }
 
 /** `delayMs` is `share.delivery.delay.ms` of the topic. Rejects with ProtocolError. */
 export async function readStoredState(
-  { id, partition, persister, settings, clock, probes }: StoredStateOptions,
+  { id, partition, persister, settings, clock, logger, probes }: StoredStateOptions,
   { leaderEpoch, delayMs }: { readonly leaderEpoch: number; readonly delayMs: number },
 ): Promise<{ readonly stateEpoch: number; readonly records: InFlightRecords }> {
   const stored = await persister.read(id, leaderEpoch)
   const { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex } = stored
   probes?.reach('share.state-read')
   if (startOffset < 0) {
-    const found = await initialOffset(partition, settings().offsetReset, clock)
+    const rules = settings()
+    const found = await initialOffset(partition, rules, clock)
+    if (rules.offsetReset === 'earliest' && found > 0) {
+      probes?.reach('share.deletion-reported')
+      logger.warn(
+        'Records were deleted before a share group first read the partition. If they were meant for the group, raise retention.ms and retention.bytes of the topic; otherwise there is nothing to do',
+        { group: id.groupId, topic: partition.topicName, partition: partition.index, logStartOffset: found },
+      )
+    }
     return { stateEpoch, records: new InFlightRecords({ startOffset: found, batches }, { isStored: false }) }
   }
   const end = commonEnd(partition, writerEpoch)
