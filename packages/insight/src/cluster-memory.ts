@@ -6,14 +6,14 @@ import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
-import { GrowthRates } from './cluster/growth-rates.ts'
 import { ANSWER_MS_MAX } from './cluster/log-directories.ts'
 import { CommitHistory } from './groups/commit-history.ts'
-import { KnownGroups } from './groups/known-groups.ts'
+import { FIGURES_MAX, figures, isJudged, withoutFigures } from './groups/describe-groups.ts'
+import type { GroupAccess } from './groups/group-lag.ts'
 import { PastEnds } from './groups/past-ends.ts'
 import { RecordTimes } from './groups/record-times.ts'
 import { ReadableTopics } from './records/readable-topics.ts'
-import type { Rates } from './views.ts'
+import type { GroupSummary, GroupsBehind, Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
@@ -21,6 +21,15 @@ const SHARE_OF_TIME = 10
 const SHARED_MS_MAX = 30_000
 /** Above it, the ends of all partitions cost too much for a figure on the first page. */
 const COUNTED_PARTITIONS_MAX = 2_000
+
+const FURTHEST_SHOWN = 5
+const FURTHEST_ASKED = 20
+const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
+
+/** A mean over this time keeps rows from changing places all the time. */
+const WINDOW_MS = 10_000
+/** A name that is counted no more is forgotten. */
+const FORGOTTEN_MS = 60_000
 
 /** What a view is read with. Each user has a memory of their own, because another user may not be authorized to see its content. */
 export interface Access {
@@ -134,4 +143,116 @@ async function endsOf(client: Client, led: readonly { topic: string; partition: 
     { timeoutMs: ANSWER_MS_MAX },
   )
   return ends.reduce((sum, { offset }) => sum + offset, 0)
+}
+
+/**
+ * Knows the figures of thousands of groups by asking for some at a time: for those that somebody looks at or that are behind, and then
+ * for the ones that nobody has asked for the longest time. So a look costs the same with any number of groups.
+ */
+class KnownGroups {
+  /** The ones that were asked for last are at the end. */
+  #groups = new Map<string, GroupSummary>()
+
+  /** Those that were not asked for yet have names and states only. */
+  get all(): readonly GroupSummary[] {
+    return [...this.#groups.values()]
+  }
+
+  /** Looks which groups there are. Their figures stay. */
+  async list(client: Client, options: { signal?: AbortSignal } = {}): Promise<void> {
+    const listed = new Map((await withoutFigures(client, options)).map((group) => [group.name, group]))
+    const isNew = ({ name }: GroupSummary): boolean => !this.#groups.has(name)
+    const known = this.all.flatMap((group) => {
+      const now = listed.get(group.name)
+      return now === undefined ? [] : [{ ...group, state: now.state }]
+    })
+    this.#groups = new Map([...[...listed.values()].filter(isNew), ...known].map((group) => [group.name, group]))
+  }
+
+  /** Asks for the figures of so many groups, of these at first. */
+  async ask(access: GroupAccess, { first, count }: { first: readonly string[]; count: number }): Promise<void> {
+    const wanted = first.filter((name) => this.#groups.has(name))
+    const names = [...new Set([...wanted, ...this.#groups.keys()])].slice(0, count)
+    const found = new Map((await figures(access, names)).map((group) => [group.name, group]))
+    for (const name of names) {
+      const last = this.#groups.get(name)
+      // It was deleted meanwhile.
+      if (last === undefined) continue
+      this.#groups.delete(name)
+      // What was known of a group that does not answer is old.
+      this.#groups.set(name, found.get(name) ?? { ...last, ...UNKNOWN })
+    }
+  }
+
+  /** Which groups do not keep up. */
+  async look(access: GroupAccess): Promise<GroupsBehind> {
+    await this.list(access.client)
+    const late = this.#byLag().filter(({ lag }) => (lag ?? 0) > 0)
+    await this.ask(access, { first: late.slice(0, FURTHEST_ASKED).map(({ name }) => name), count: FIGURES_MAX })
+    const counted = this.#byLag().filter(isJudged)
+    return {
+      total: this.#groups.size,
+      counted: counted.length,
+      behind: counted.filter(({ verdict }) => verdict !== null && verdict !== 'fine').length,
+      furthest: counted.slice(0, FURTHEST_SHOWN),
+    }
+  }
+
+  #byLag(): GroupSummary[] {
+    return this.all.toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0))
+  }
+}
+
+interface Sample {
+  readonly atMs: number
+  readonly added: number
+}
+
+interface LastCount {
+  readonly count: number
+  readonly parts: number
+  /** The oldest first. */
+  readonly samples: readonly Sample[]
+}
+
+/** Computes how much is added in a second, from counts that are taken again and again. */
+export class GrowthRates {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #counted = new Map<string, LastCount>()
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
+
+  /**
+   * In a second. Null at the first count of a name, and when the count is the sum of fewer or more parts than before: a partition whose
+   * leader is back brings all its records at once. Deleted records make a count smaller, and are not counted.
+   */
+  of(name: string, count: number, parts: number): number | null {
+    const atMs = this.#clock.monotonicMs()
+    this.#forget(atMs)
+    const before = this.#counted.get(name)
+    const known = before?.parts === parts ? before : undefined
+    const last = known?.samples.at(-1)
+    const added = known === undefined || last === undefined ? 0 : last.added + Math.max(0, count - known.count)
+    const all = [...(known?.samples ?? []), { atMs, added }]
+    const samples = all.slice(
+      Math.max(
+        0,
+        all.findLastIndex((one) => atMs - one.atMs >= WINDOW_MS),
+      ),
+    )
+    // The names are in the order of their last counts.
+    this.#counted.delete(name)
+    this.#counted.set(name, { count, parts, samples })
+    const [first] = samples
+    return first === undefined || first.atMs === atMs ? null : ((added - first.added) / (atMs - first.atMs)) * 1000
+  }
+
+  #forget(nowMs: number): void {
+    for (const [name, { samples }] of this.#counted) {
+      if (nowMs - samples.at(-1)!.atMs < FORGOTTEN_MS) return
+      this.#counted.delete(name)
+    }
+  }
 }

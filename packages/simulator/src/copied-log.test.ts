@@ -6,7 +6,7 @@ import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.t
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
-import { copyIn } from './copied-logs.ts'
+import { copyIn } from './loads.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 

@@ -1,7 +1,10 @@
 /** The loads from which a cluster run chooses: what each needs, and how it starts. docs/fault-tests.md lists what each checks. */
+
+import type { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { assignOffset } from '@ottla/protocol/records/batch.ts'
+import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
 import { CODECS } from '@ottla/protocol/records/compression.ts'
-import { replicaLog, storedOffsets } from './checkers/replica-logs.ts'
-import { copyIn } from './copied-logs.ts'
+import { partitionDirectory, replicaLog, storedOffsets } from './checkers/replica-logs.ts'
 import { committedLog, holders } from './final-checks.ts'
 import type { Stage } from './stage.ts'
 import {
@@ -61,6 +64,9 @@ import { StoppedReaders } from './workloads/stopped-readers.ts'
 import { TransactionStream } from './workloads/transaction-stream.ts'
 import { Transactions } from './workloads/transactions.ts'
 import { isAt, nameOf, type Place, type Workload } from './workloads/workload.ts'
+
+const CREATED_MS = 1_700_000_000_000
+const RECORD_BYTES_MAX = 1_000
 
 export type LoadName =
   | 'copied-log'
@@ -355,4 +361,31 @@ function mirror(stage: Stage): Promise<Workload> {
     leading: (place) => rest.leading(place),
     finalLogs: (place) => holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place).bytes),
   })
+}
+
+interface CopiedRecord {
+  readonly value: string
+  /** Its leader in the other cluster. They do not fall. */
+  readonly leaderEpoch: number
+}
+
+/**
+ * Brings logs of another cluster into stopped brokers, as an operator does who copies partition directories from Apache Kafka.
+ * Replaces the files of an empty replica.
+ */
+export function copyIn(disk: MemoryDisk, place: Place, records: readonly CopiedRecord[]): void {
+  const directory = partitionDirectory(disk, place)!
+  for (const { name } of disk.list(directory)) if (name !== 'partition.metadata') disk.remove(`${directory}/${name}`)
+  const batches = records.map(({ value, leaderEpoch }, offset) => {
+    const builder = new BatchBuilder({ bytesMax: RECORD_BYTES_MAX })
+    builder.append({ timestampMs: CREATED_MS, key: null, value: Buffer.from(value) })
+    const batch = Buffer.from(builder.build())
+    assignOffset(batch, 0, offset, leaderEpoch)
+    return batch
+  })
+  const firsts = records.flatMap(({ leaderEpoch }, offset) => {
+    return records[offset - 1]?.leaderEpoch === leaderEpoch ? [] : [`${leaderEpoch} ${offset}\n`]
+  })
+  disk.replaceFile(`${directory}/00000000000000000000.log`, Buffer.concat(batches))
+  disk.replaceFile(`${directory}/leader-epoch-checkpoint`, Buffer.from(`0\n${firsts.length}\n${firsts.join('')}`))
 }

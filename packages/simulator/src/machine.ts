@@ -1,7 +1,17 @@
 /** One broker's machine: its disk and clock, which survive the process, and the current process if there is one. */
+
+import { deferred } from '@ottla/base/deferred.ts'
 import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import type { ObjectStore } from '@ottla/base/objects/object-store.ts'
+import type {
+  ListOptions,
+  ObjectEntry,
+  ObjectPart,
+  ObjectRange,
+  ObjectSource,
+  ObjectStore,
+  PutOptions,
+} from '@ottla/base/objects/object-store.ts'
 import { seededRandom } from '@ottla/base/random.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { FakeTime } from '@ottla/base/time/fake-time.ts'
@@ -13,7 +23,6 @@ import { type Lie, ProcessDisk } from '@ottla/broker/testing/process-disk.ts'
 import { ProcessTimers } from '@ottla/broker/testing/process-timers.ts'
 import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
 import type { Pace } from './pace.ts'
-import { ProcessObjects } from './process-objects.ts'
 import { SessionStore, type StoreTrouble } from './session-store.ts'
 
 export const SYNC_MS_MAX = 3
@@ -291,4 +300,51 @@ export class Machine {
     }
     return new MemoryDisk({ random: seededRandom(`disk ${name}`), syncDelay, clock })
   }
+}
+
+/**
+ * The object store as one process sees it. After the end of the process no call settles, so that its code does not go on to the next step.
+ * What it has asked for may still happen.
+ */
+class ProcessObjects implements ObjectStore {
+  readonly #store: ObjectStore
+  #isOver = false
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+  }
+
+  end(): void {
+    this.#isOver = true
+  }
+
+  put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
+    return this.#whileAlive(() => this.#store.put(key, source, options))
+  }
+
+  get(key: string, range: ObjectRange): Promise<ObjectPart> {
+    return this.#whileAlive(() => this.#store.get(key, range))
+  }
+
+  delete(keys: readonly string[]): Promise<void> {
+    return this.#whileAlive(() => this.#store.delete(keys))
+  }
+
+  list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]> {
+    return this.#whileAlive(() => this.#store.list(prefix, options))
+  }
+
+  removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
+    return this.#whileAlive(() => this.#store.removeUploads(options))
+  }
+
+  async #whileAlive<T>(ask: () => Promise<T>): Promise<T> {
+    if (this.#isOver) return deferred<never>().promise
+    const [outcome] = await Promise.allSettled([ask()])
+    if (this.#isOver) return deferred<never>().promise
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {}
 }

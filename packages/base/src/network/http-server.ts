@@ -7,7 +7,6 @@ import { type AddressInfo, createServer, type Server as NetServer, type Socket }
 import { deferred } from '../deferred.ts'
 import { FreeDescriptors } from './free-descriptors.ts'
 import { HttpClients } from './http-clients.ts'
-import { RequestTurns } from './http-request-turns.ts'
 import { AnswerSender, type HttpAnswer } from './http-server-answer.ts'
 import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.ts'
 import { listenAddress } from './listen-address.ts'
@@ -15,6 +14,9 @@ import { NetworkError } from './network.ts'
 import { plainAddress } from './node-connection.ts'
 import { HandshakeQueue } from './tls/handshake-queue.ts'
 import type { ServerTls } from './tls/tls-settings.ts'
+
+/** Requests of a connection that wait for their turn. With more, it is closed. */
+export const WAITING_REQUESTS_MAX = 100
 
 export interface HttpRequest {
   readonly method: string
@@ -198,4 +200,33 @@ function textsOf(headers: IncomingHttpHeaders): Record<string, string> {
     if (value !== undefined) texts[name] = typeof value === 'string' ? value : value.join(', ')
   }
   return texts
+}
+
+/**
+ * Lets each connection have one request at work. A client may send many without waiting for the answers, in a few kilobytes, and Node would
+ * hand over all of them at once. No browser does that.
+ */
+class RequestTurns {
+  /** What waits on each connection that has a request at work. */
+  readonly #waiting = new WeakMap<Socket, (() => void)[]>()
+
+  /** Calls `serve` when the answers before this one are complete. Never, if the connection closes before. */
+  take(socket: Socket, response: ServerResponse, serve: () => void): void {
+    const waiting = this.#waiting.get(socket)
+    const begin = (): void => {
+      response.once('close', () => this.#next(socket))
+      serve()
+    }
+    if (waiting === undefined) {
+      this.#waiting.set(socket, [])
+      begin()
+    } else if (waiting.length < WAITING_REQUESTS_MAX) waiting.push(begin)
+    else socket.destroy()
+  }
+
+  #next(socket: Socket): void {
+    const begin = socket.destroyed ? undefined : this.#waiting.get(socket)?.shift()
+    if (begin === undefined) this.#waiting.delete(socket)
+    else begin()
+  }
 }

@@ -4,11 +4,14 @@
  * A repeated request can fail because the first one has succeeded: its condition does not hold any more, or the upload is over. So each
  * object has an id in its metadata, by which an upload that has failed looks for itself.
  */
-import type { PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
+
+import { createHash } from 'node:crypto'
+import type { PutObjectCommand, PutObjectCommandInput, S3Client, UploadPartCommand } from '@aws-sdk/client-s3'
 import { allocateForReads } from '../read-memory.ts'
+import { systemTimers } from '../time/node-timers.ts'
+import { nextTurn } from '../time/repeat.ts'
 import { type ObjectSource, ObjectSourceError, ObjectStoreError, type PutOptions, readSource } from './object-store.ts'
 import type { S3Library } from './s3-client.ts'
-import { signContent } from './s3-content.ts'
 import { failureOf, isNamed, wasRepeated } from './s3-failure.ts'
 import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
@@ -18,6 +21,8 @@ const ID_NAME = 'ottla-upload'
 const CONFLICTS_MAX = 5
 /** For what ends a failed upload. */
 const END_MS_MAX = 10_000
+
+const SLICE_BYTES = 1_048_576
 
 export interface UploadOptions {
   readonly library: S3Library
@@ -176,4 +181,28 @@ interface UploadInProgress {
 export function versionOf(tag: string | undefined): string {
   if (tag === undefined) throw new ObjectStoreError('The store gives no ETag', 'denied')
   return tag
+}
+
+/**
+ * Signs the content of large requests. The client would hash it in one go, several parts one after the other, and stop the event loop for
+ * tens of milliseconds.
+ * The client takes the hash from this header if it is there.
+ */
+async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
+  const hash = createHash('sha256')
+  for (let at = 0; at < content.length; at += SLICE_BYTES) {
+    if (at > 0) await nextTurn(systemTimers)
+    hash.update(content.subarray(at, at + SLICE_BYTES))
+  }
+  const text = hash.digest('hex')
+  // The type of the other one differs in its input only.
+  const { middlewareStack } = command as PutObjectCommand
+  middlewareStack.add(
+    (next) => (args) => {
+      const { headers } = args.request as { readonly headers: Record<string, string> }
+      headers['x-amz-content-sha256'] = text
+      return next(args)
+    },
+    { step: 'build', name: 'signContent' },
+  )
 }

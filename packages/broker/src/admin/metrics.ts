@@ -6,24 +6,33 @@ import type { ByteBudget } from '@ottla/base/byte-budget.ts'
 import type { Counter, Histogram } from '@ottla/base/counters.ts'
 import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
 import type { ProcessFigures } from '@ottla/base/process/process-figures.ts'
-import { counter, family, gauge, head, histogramLines, line, type Sample } from '@ottla/base/prometheus-text.ts'
+import {
+  counter,
+  family,
+  gauge,
+  head,
+  histogramLines,
+  type Labels,
+  line,
+  type Sample,
+} from '@ottla/base/prometheus-text.ts'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import type { RequestCounters, RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import type { LateParts } from '../handlers/dispatch/late-parts.ts'
 import type { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import { TASK_NAMES, type TaskHealth } from '../health/task-health.ts'
 import type { DescribedMirror } from '../link/links.ts'
+import type { Journal } from '../log/journal/journal.ts'
 import { RETENTION_REASONS } from '../log/retention.ts'
 import type { TailBudget } from '../log/tail/tail-budget.ts'
 import type { PartitionChangeCounters } from '../metadata/controller/partition-change-counters.ts'
 import { NO_LEADER, requiredInSync } from '../metadata/image/metadata-image.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import type { ObjectRemoteStorage } from '../partition/remote/remote-storage.ts'
+import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { LogCleaner } from '../partition/upkeep/log-cleaner.ts'
-import { journalMetrics } from './journal-metrics.ts'
-import { mirrorMetrics } from './mirror-metrics.ts'
+import type { ClientTelemetry } from '../telemetry/client-telemetry.ts'
 import { disklessMetrics, leaseMetrics, remoteMetrics } from './remote-metrics.ts'
-import { telemetryMetrics } from './telemetry-metrics.ts'
 
 export interface MetricSources {
   readonly requests: RequestDispatcher
@@ -323,4 +332,110 @@ function taskMetrics(health: TaskHealth): string {
     'Current failures of a background task',
     TASK_NAMES.map((task) => [{ task }, failures.get(task)?.length ?? 0]),
   )
+}
+
+/** The metrics of the journals (../log/journal/journal.ts), by log directory. */
+function journalMetrics(directories: readonly LogDirectory[]): string {
+  const each = (read: (journal: Journal) => number): Sample[] =>
+    directories.map(({ path, journal }) => [{ path }, journal === null ? 0 : read(journal)])
+  const fallbacks = directories.flatMap(({ path, journal }) =>
+    Object.entries(journal?.fallbacks ?? {}).map(([reason, { value }]): Sample => [{ path, reason }, value]),
+  )
+  return [
+    gauge(
+      'ottla_journal_bytes',
+      'Size of the journal of the log directory',
+      each(({ bytes }) => bytes),
+    ),
+    gauge(
+      'ottla_journal_capacity_bytes',
+      'Largest size of the journal, without the files that offline partitions retain',
+      each(({ limits }) => limits.capacityBytes),
+    ),
+    gauge(
+      'ottla_journal_checkpoint_seconds',
+      'Duration of the last checkpoint, which fsyncs every log with batches in the journal',
+      each(({ checkpointMs }) => checkpointMs / 1000),
+    ),
+    counter(
+      'ottla_journal_full_seconds_total',
+      'Time for which producers waited for space in the journal',
+      each(({ fullMs }) => fullMs.value / 1000),
+    ),
+    counter(
+      'ottla_journal_fallbacks_total',
+      'Fsyncs that logs made of their own files instead of the journal',
+      fallbacks,
+    ),
+    counter(
+      'ottla_journal_errors_total',
+      'Failed operations on journal files',
+      each(({ failures }) => failures.value),
+    ),
+    gauge(
+      'ottla_journal_offline_partitions',
+      'Offline partitions that need the journal of the log directory',
+      each(({ offlineCount }) => offlineCount),
+    ),
+  ].join('')
+}
+
+interface Behind {
+  readonly labels: Labels
+  records: number
+  seconds: number
+  failed: number
+}
+
+/** The metrics of mirrors: how far the copies of topics in other clusters are behind. */
+export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
+  const topics = new Map<string, Behind>()
+  for (const { link, mirror } of mirrors) {
+    const { partition, sourceOffset, behindMs, toldState } = mirror
+    const topic = partition.topicName
+    const known = topics.get(`${link} ${topic}`) ?? { labels: { link, topic }, records: 0, seconds: 0, failed: 0 }
+    topics.set(`${link} ${topic}`, known)
+    known.records += Math.max(0, sourceOffset - partition.highWatermark)
+    known.seconds = Math.max(known.seconds, behindMs / 1000)
+    known.failed += Number(toldState === 'failed')
+  }
+  const each = (value: (topic: Behind) => number): Sample[] =>
+    Array.from(topics.values(), (topic) => [topic.labels, value(topic)])
+  return [
+    gauge(
+      'ottla_mirror_lag_records',
+      'Records of the source that this broker has not copied',
+      each(({ records }) => records),
+    ),
+    gauge(
+      'ottla_mirror_lag_seconds',
+      'How long a record of the source has been missing',
+      each(({ seconds }) => seconds),
+    ),
+    gauge(
+      'ottla_mirror_failed_partitions',
+      'Partitions whose copy has stopped',
+      each(({ failed }) => failed),
+    ),
+  ].join('')
+}
+
+/**
+ * How many clients push metrics, and what becomes of them. Kafka's names are those of the group client-metrics. What the clients push has
+ * names of its own (telemetry/pushed-metrics.ts).
+ * Null on a broker that no client has asked yet.
+ */
+function telemetryMetrics(telemetry: ClientTelemetry | null): string {
+  if (telemetry === null) return ''
+  const { count, pushed, pushes } = telemetry
+  return [
+    gauge('ottla_client_metrics_instances', 'instance-count: clients that have asked what to push', count),
+    gauge('ottla_client_metrics_series', 'Values that clients have pushed and that are kept', pushed.count),
+    counter('ottla_client_metrics_left_out_total', 'Values that were left out, as there are too many', pushed.leftOut),
+    counter(
+      'ottla_client_metrics_pushes_total',
+      'plugin-export-count, throttle-count and refused pushes',
+      Object.entries(pushes).map(([outcome, times]) => [{ outcome }, times]),
+    ),
+  ].join('')
 }

@@ -17,11 +17,11 @@ import { type ErrorName, errorMessage } from '@ottla/protocol/errors.ts'
 import type { TopicImage } from '../metadata/image/metadata-image.ts'
 import type { RequestInspections } from '../partition/leader/batch-inspector.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
+import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import { missingTopic, resolveTopic } from './partitions/topics.ts'
 import { type AskedPartition, ComingPartitions } from './produce/coming-partitions.ts'
-import { checkBatch, refusalOfAll } from './produce/produce-checks.ts'
 import {
   closedOnError,
   failedRow,
@@ -38,11 +38,15 @@ import {
   guardAtOnce,
   mayBeginTransaction,
   type ProducedBatch,
+  RequestProducer,
 } from './produce/transactional-batches.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { ConnectionCloseError } from './request/connection-close.ts'
 import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+
+/** The only client id that may write to internal topics, as in Kafka. */
+const ADMIN_CLIENT_ID = '__admin_client'
 
 type Parts = ConstructorParameters<typeof ComingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions' | 'inspector'>
 type Request = RequestOf<typeof Produce>
@@ -247,4 +251,52 @@ function hasRefusedBatch({ responses }: Response): boolean {
     for (const { errorCode } of partitionResponses) if (errorCode !== 0) return true
   }
   return false
+}
+
+interface Refusal {
+  readonly error: ErrorName
+  readonly message: string | null
+}
+
+/**
+ * The checks of a request come in Kafka's order: authorization, existence of the partition, shape of the records, acks, internal topics.
+ * Why all batches of the request are refused; null if they are not. One transactional batch makes the whole request transactional.
+ */
+function refusalOfAll(context: RequestContext, { transactionalId, topicData }: Request): Refusal | null {
+  let transactional = false
+  let hasOneProducer = true
+  const producer = new RequestProducer()
+  for (const { partitionData } of topicData) {
+    for (const { records } of partitionData) {
+      // As in Kafka, null fails the whole request.
+      if (records === null) throw new Error('Produce without records')
+      if (!startsTransactional(records)) continue
+      transactional = true
+      hasOneProducer &&= producer.isSame(records, 0)
+    }
+  }
+  if (!transactional) return null
+  const mayWrite = transactionalId !== null && context.authorize('write', 'transactionalId', transactionalId)
+  if (!mayWrite) return refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+  if (hasOneProducer) return null
+  return refuse('INVALID_PRODUCER_ID_MAPPING', 'All transactional batches of a request come from one producer')
+}
+
+/** The one batch among the records. */
+function checkBatch(
+  { context, request }: { readonly context: RequestContext; readonly request: Request },
+  topic: TopicImage,
+  partition: Partition,
+  records: Buffer,
+): ProducedBatch | Refusal {
+  if (partition.leaderRole?.isAbandoned === true) return refuse('NOT_LEADER_OR_FOLLOWER')
+  const batch = checkProducedRecords(records, { zstdAllowed: context.apiVersion >= 7 })
+  if ('error' in batch) return batch
+  if (request.acks < -1 || request.acks > 1) return refuse('INVALID_REQUIRED_ACKS')
+  if (topic.internal && context.clientId !== ADMIN_CLIENT_ID) return refuse('INVALID_TOPIC_EXCEPTION')
+  return batch
+}
+
+function refuse(error: ErrorName, message: string | null = null): Refusal {
+  return { error, message }
 }

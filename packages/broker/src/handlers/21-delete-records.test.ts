@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
+import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { batchOf, fetchOne, produceOne, produceRequest, type Settings, StillWorld } from '../testing/still-world.ts'
+import { deletedEverywhere } from './21-delete-records.ts'
 
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {
   const world = await StillWorld.start({ settings: options.settings ?? {} })
@@ -130,4 +133,46 @@ test('segments completely below the log start are removed from the disk', async 
   assert.equal(await remove(client, -1), 14)
   await world.time.run(60_000)
   assert.equal(logs(), 1)
+})
+
+const TIMEOUT_MS = 30_000
+
+/** A leader whose log begins at 100, while a follower that is alive keeps records from 50 on. */
+class Leader {
+  isLeader = true
+  isOffline = false
+  logStartOffset = 100
+  lowWatermark = 50
+  readonly waiters = new FetchWaiters()
+
+  change(change: Partial<Leader>): void {
+    Object.assign(this, change)
+    this.waiters.wake()
+  }
+}
+
+test('DeleteRecords waits for followers up to the requested offset, not up to the log start', async () => {
+  const timers = new FakeTime()
+  assert.equal(await deletedEverywhere(new Leader(), { offset: 40, timeoutMs: TIMEOUT_MS, timers }), 50)
+  const leader = new Leader()
+  const all = deletedEverywhere(leader, { offset: -1, timeoutMs: TIMEOUT_MS, timers })
+  leader.change({ lowWatermark: 99 })
+  await timers.settle()
+  leader.change({ lowWatermark: 100 })
+  assert.equal(await all, 100)
+  assert.equal(timers.pendingTimers, 0)
+})
+
+test('a waiting DeleteRecords fails at once if the log fails or the leader changes', async () => {
+  for (const [change, error] of [
+    [{ isOffline: true }, 'KAFKA_STORAGE_ERROR'],
+    [{ isLeader: false }, 'NOT_LEADER_OR_FOLLOWER'],
+  ] as const) {
+    const timers = new FakeTime()
+    const leader = new Leader()
+    const deletion = deletedEverywhere(leader, { offset: 90, timeoutMs: TIMEOUT_MS, timers })
+    leader.change(change)
+    await assert.rejects(deletion, { error })
+    assert.equal(timers.monotonicMs(), new FakeTime().monotonicMs())
+  }
 })

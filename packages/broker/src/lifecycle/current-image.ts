@@ -6,9 +6,11 @@ import { assert } from '@ottla/base/assert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '../config.ts'
 import { checkFinalized, type SupportedFeature } from '../metadata/image/features.ts'
-import { emptyImage, type MetadataImage } from '../metadata/image/metadata-image.ts'
-import { logBrokerChanges } from '../metadata/membership/broker-changes-log.ts'
-import { UnequalProtection } from '../metadata/membership/unequal-protection.ts'
+import { aliveBrokers, controlsAccess, emptyImage, type MetadataImage } from '../metadata/image/metadata-image.ts'
+
+/** Of a value in the log: there may be hundreds of super users. */
+const SHOWN_MAX = 100
+const AUTHORIZER = 'authorizer.class.name'
 
 /** A part that takes over each new image, synchronously. */
 export interface ImageReceiver {
@@ -83,4 +85,76 @@ export class CurrentImage {
   #hand(): void {
     for (const receiver of this.#receivers) receiver.publish(this.#image, this.#config)
   }
+}
+
+/** Logs when other brokers stop, are fenced and are unfenced, so that an operator finds it in the log of every broker. */
+export function logBrokerChanges(
+  { before, image, ownId }: { readonly before: MetadataImage; readonly image: MetadataImage; readonly ownId: number },
+  logger: Logger,
+): void {
+  if (before.brokers === image.brokers) return
+  for (const { id: brokerId, fenced } of image.brokers.values()) {
+    const known = before.brokers.get(brokerId)
+    if (brokerId === ownId || known === undefined || known.fenced === fenced) continue
+    // A broker that stops in order ends its session and fences itself in one change. The controller fences a broker later.
+    const hasStopped = before.sessions.has(brokerId) && !image.sessions.has(brokerId)
+    if (fenced && hasStopped)
+      logger.info('A broker has stopped: others serve its partitions where they have replicas', { brokerId })
+    else if (fenced)
+      logger.warn(
+        'A broker was fenced: others serve its partitions where they have replicas. Unless it was stopped on purpose, look into its log and start it again',
+        { brokerId },
+      )
+    else logger.info('A broker was unfenced: it serves the cluster again', { brokerId })
+  }
+}
+
+/**
+ * Logs that other brokers are protected by other settings than this one. A client has the rights of the broker that it asks, so one
+ * broker without an authorizer, or with one more listener, may open what the others protect. Both sides log it: once, and again when
+ * the settings of one of them change.
+ */
+export class UnequalProtection {
+  readonly #logger: Pick<Logger, 'warn'>
+  /** What was logged last about each broker. It counts while the broker is away, too. */
+  readonly #told = new Map<number, string>()
+  #seen: Pick<MetadataImage, 'brokers' | 'supports'> | null = null
+
+  constructor(logger: Pick<Logger, 'warn'>) {
+    this.#logger = logger
+  }
+
+  publish(image: MetadataImage, ownId: number): void {
+    if (image.supports === this.#seen?.supports && image.brokers === this.#seen.brokers) return
+    this.#seen = image
+    if (!image.brokers.has(ownId)) return
+    const others = aliveBrokers(image).filter(({ id }) => id !== ownId)
+    const news = others
+      .map(({ id }) => ({ id, settings: difference(image, ownId, id) }))
+      .filter(({ id, settings }) => settings !== (this.#told.get(id) ?? ''))
+    for (const { id, settings } of news) this.#told.set(id, settings)
+    for (const [settings, brokers] of Map.groupBy(news, (one) => one.settings)) {
+      if (settings === '') continue
+      this.#logger.warn(
+        'Other brokers are protected by other settings, so clients may do at one broker what another refuses: use the same settings for all',
+        { brokers: brokers.map(({ id }) => id).join(', '), settings },
+      )
+    }
+  }
+}
+
+function difference(image: MetadataImage, here: number, there: number): string {
+  const [own, other] = [here, there].map((id) => image.supports.get(id)?.protection)
+  if (own === undefined || other === undefined) {
+    // Earlier versions tell only whether they have an authorizer.
+    const [isHere, isThere] = [controlsAccess(image, here), controlsAccess(image, there)]
+    return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'here' : 'there'}`
+  }
+  const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
+  return names.map((name) => `${name}: here ${shown(own.get(name))}, there ${shown(other.get(name))}`).join('; ')
+}
+
+function shown(value = ''): string {
+  if (value === '') return 'nothing'
+  return value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value
 }

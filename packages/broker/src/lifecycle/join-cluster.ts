@@ -3,18 +3,22 @@
  * generation of their data. Each step needs the one before it.
  */
 import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import { BROKER_KEYS, type BrokerConfig, items } from '../config.ts'
 import type { RegisterBroker } from '../metadata/commands/controller-client.ts'
-import { missingDirectories, outdatedDirectories } from '../metadata/controller/broker-plans.ts'
+import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../metadata/controller/broker-plans.ts'
 import { knowsJournals } from '../metadata/image/features.ts'
 import { newUuid } from '../metadata/image/new-uuid.ts'
 import { DataGenerations } from '../metadata/membership/data-generations.ts'
 import { Registration } from '../metadata/membership/registration.ts'
-import { logReturnedData } from '../metadata/membership/returned-data-log.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
-import { protectionOf } from '../security/protection.ts'
 import type { Assembly } from './assembly.ts'
 import { endUse } from './open-storage.ts'
+
+const RULES = 'ssl.principal.mapping.rules'
+/** What decides about a token, and how its owner is called. */
+const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map((name) => `sasl.oauthbearer.${name}`)
 
 /** The session begins with `Registration.serve`. Until then the broker is registered and fenced. */
 export async function register(parts: Assembly): Promise<Registration> {
@@ -149,4 +153,70 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
     missing: () => partitions.missing.awaited,
   })
   await life.step(life.parts.use(generations).begin())
+}
+
+interface ReturnedData {
+  /** The paths of log directories that the broker had and does not have now. */
+  readonly missing: readonly string[]
+  /** The paths of log directories with older data than the broker had. */
+  readonly outdated: readonly string[]
+  /** The number of logs in the other directories that stay candidates for leadership. */
+  readonly intactLogs: number
+}
+
+/** Tells an operator that a broker was started without data that it had, and what follows. */
+function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
+  if (missing.length > 0)
+    logger.warn(
+      'Log directories that this broker had are missing, or others are in their place: their replicas are copied from other brokers again, and partitions without other replicas wait for them',
+      { missing, intactLogs },
+    )
+  if (outdated.length > 0)
+    logger.warn(
+      'The data of this broker are an older copy, as after a restore: it copies what is missing from other brokers, and leads their partitions only then. A partition that has no leader waits for a broker with all its records: start it, or see "ottla cluster elect-leaders --unclean"',
+      { directories: outdated, intactLogs },
+    )
+  if (intactLogs === INTACT_LOGS_MAX)
+    logger.warn(
+      'Too many intact logs for a registration: the others are treated as lost, and catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
+      { intactLogs },
+    )
+}
+
+/**
+ * The settings that protect a broker, as it tells them to the others. Each broker that differs may open what the others protect.
+ * Without secrets: every broker can read this. Values of lists are in one order.
+ */
+export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> {
+  const settings = new Map([['authorizer.class.name', config.text('authorizer.class.name') ?? '']])
+  if (config.hasAuthorizer) {
+    settings.set('super.users', config.superUsers.toSorted().join(';'))
+    settings.set('allow.everyone.if.no.acl.found', String(config.boolean('allow.everyone.if.no.acl.found')))
+  }
+  for (const { name, securityProtocol } of config.listeners) {
+    const text = (setting: string): string => config.listenerText(name, setting)?.trim() ?? ''
+    const parts: string[] = [securityProtocol]
+    const hasSasl = securityProtocol.startsWith('SASL')
+    const clientAuth = securityProtocol.endsWith('SSL') ? config.clientAuth(name, { hasSasl }) : 'none'
+    // Earlier versions tell nothing of certificates where there are logins.
+    if (securityProtocol === 'SSL' || clientAuth !== 'none') parts.push(`ssl.client.auth=${clientAuth}`)
+    if (hasSasl) parts.push(...sorted(text('sasl.enabled.mechanisms')))
+    settings.set(`listener ${name}`, parts.join(' '))
+    const rules = clientAuth === 'none' ? [] : [[RULES, text(RULES)] as const]
+    // Earlier versions tell nothing of these.
+    for (const [setting, value] of hasSasl ? tokenSettings(config, name) : rules) {
+      if (value !== (BROKER_KEYS.get(setting)!.defaultValue ?? '')) settings.set(`listener ${name} ${setting}`, value)
+    }
+  }
+  return settings
+}
+
+function tokenSettings(config: BrokerConfig, listener: string): (readonly [setting: string, value: string])[] {
+  if (!sorted(config.listenerText(listener, 'sasl.enabled.mechanisms')!).includes('OAUTHBEARER')) return []
+  const textOf = (setting: string) => config.mechanismText({ listener, mechanism: 'oauthbearer' }, setting) ?? ''
+  return OF_TOKENS.map((setting) => [setting, sorted(textOf(setting)).join(',')])
+}
+
+function sorted(list: string): string[] {
+  return items(list).toSorted()
 }

@@ -5,11 +5,12 @@
 import type { Disk } from '@ottla/base/disk/disk.ts'
 import { getOrInsert } from '@ottla/base/get-or-insert.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Network } from '@ottla/base/network/network.ts'
+import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
+import type { Connection, ConnectOptions, Listening, ListenOptions, Network } from '@ottla/base/network/network.ts'
 import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
 import type { Random } from '@ottla/base/random.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
+import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { Client, openClient } from '@ottla/client/client.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { configuredNames, dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
@@ -20,7 +21,8 @@ import { LinkReader, type MirroredPartition } from './link-reader.ts'
 import { isChanged, linkLogin, linkSettings } from './link-settings.ts'
 import { LinkUpkeep } from './link-upkeep.ts'
 import type { Mirror, Promotion } from './mirror.ts'
-import { OwnNetwork, type OwnNetworkOptions } from './own-network.ts'
+
+const INSIDE = { host: 'inside', port: 1 }
 
 export interface LinksOptions extends OwnNetworkOptions {
   readonly brokerId: number
@@ -220,5 +222,43 @@ export class Links implements AsyncDisposable {
         return partition?.isLeader === true ? [{ partition, sourceId, promotion }] : []
       })
     })
+  }
+}
+
+interface OwnNetworkOptions {
+  readonly timers: Timers
+  /** Towards the other brokers. */
+  readonly peers: Network
+  /** HOST:PORT at which this broker serves other brokers. */
+  readonly ownAddress: () => string
+  /** Serves a connection of this broker to itself. */
+  readonly serveOwn: (connection: Connection) => void
+}
+
+/**
+ * The network of a link towards its own cluster. To this broker a link needs no socket and no login: a single broker may have only
+ * listeners that require a login, and no user for brokers.
+ */
+class OwnNetwork implements Network {
+  readonly #options: OwnNetworkOptions
+  readonly #inside: Network
+  #listening: Promise<Listening> | null = null
+
+  constructor(options: OwnNetworkOptions) {
+    this.#options = options
+    this.#inside = new MemoryNetwork({ timers: options.timers }).join(INSIDE.host)
+  }
+
+  listen(options: ListenOptions): Promise<Listening> {
+    return this.#options.peers.listen(options)
+  }
+
+  async connect(options: ConnectOptions): Promise<Connection> {
+    const { peers, ownAddress, serveOwn } = this.#options
+    const host = options.host.includes(':') ? `[${options.host}]` : options.host
+    if (`${host}:${options.port}` !== ownAddress()) return await peers.connect(options)
+    this.#listening ??= this.#inside.listen({ ...INSIDE, accept: serveOwn })
+    await this.#listening
+    return await this.#inside.connect({ ...options, ...INSIDE })
   }
 }

@@ -3,7 +3,6 @@
  * cuts, removes and replaces segments. log-changes.ts decides when, and segment-reads.ts reads from them. Only a removal takes longer
  * in a log with more segments.
  */
-
 import { assert } from '@ottla/base/assert.ts'
 import { firstIndex } from '@ottla/base/first-index.ts'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
@@ -11,7 +10,6 @@ import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compa
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import { unsureDuring } from './files/failed-sync-file.ts'
 import type { LogWriter } from './log-writer.ts'
-import { RetiredSegments } from './retired-segments.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { Segment, type SegmentSummary } from './segment/segment.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
@@ -305,4 +303,61 @@ export class LogSegments {
 
 function sealedBytesOf(segments: readonly Segment[]): number {
   return segments.slice(0, -1).reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+/**
+ * Owns the segments that have left a log until their files can be removed: after `file.delete.delay.ms`, or when the
+ * last reader is done if that is later. The files have their `.deleted` names already, so a start after a crash removes
+ * them.
+ */
+class RetiredSegments {
+  readonly #removals: DelayedRemovals
+  /** Their delay has not begun. */
+  #retired: Segment[] = []
+  /** Their delay is over, but a reader still uses them. */
+  #overdue: Segment[] = []
+  #isAbandoned = false
+
+  constructor(removals: DelayedRemovals) {
+    this.#removals = removals
+  }
+
+  add(segment: Segment): void {
+    assert(segment.isRetired, 'Only files that have left the log are removed')
+    this.#retired.push(segment)
+  }
+
+  /** Begins the delay of all segments that were added since the last call. */
+  removeAfter(delayMs: number): void {
+    if (this.#retired.length === 0) return
+    const retired = this.#retired
+    this.#retired = []
+    this.#removals.after(delayMs, () => {
+      if (this.#isAbandoned) return []
+      this.#overdue.push(...retired)
+      return this.#takeRemovable()
+    })
+  }
+
+  /** Removes overdue segments that no reader uses any more. */
+  sweep(): void {
+    if (this.#overdue.length > 0) this.#removals.remove(this.#takeRemovable())
+  }
+
+  /** Whether a reader keeps a segment beyond its delay. */
+  get areSomeOverdue(): boolean {
+    return this.#overdue.length > 0
+  }
+
+  /** The owner removes the whole directory. Its name may then belong to another log, so no file is removed by name. */
+  abandon(): void {
+    this.#isAbandoned = true
+    this.#overdue = []
+  }
+
+  #takeRemovable(): string[] {
+    const paths = this.#overdue.flatMap((segment) => segment.takeRemovable())
+    this.#overdue = this.#overdue.filter((segment) => segment.isPinned)
+    return paths
+  }
 }

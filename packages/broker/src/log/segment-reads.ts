@@ -2,7 +2,7 @@
  * Owns reads from the segments of one log: records, the records of a timestamp, aborted transactions. It does not wait for batches
  * that are not written yet.
  *
- * A reader pins its segment while it waits for the disk, so that the file of a removed segment stays (retired-segments.ts). A read
+ * A reader pins its segment while it waits for the disk, so that the file of a removed segment stays (log-segments.ts). A read
  * that a truncation or a replacement of segments has overtaken is repeated.
  */
 import type { LogSegments } from './log-segments.ts'

@@ -18,7 +18,7 @@ import type { ClientTls, ServerTls } from '@ottla/base/network/tls/tls-settings.
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { type BrokerConfig, ConfigError } from '../config.ts'
-import { ANONYMOUS } from '../handlers/request/request-context.ts'
+import { ANONYMOUS } from '../handlers/request/client-identity.ts'
 import { taskFields } from '../health/task-health.ts'
 import { subjectName } from '../security/distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from '../security/principal-rules.ts'

@@ -13,7 +13,7 @@ import { brokerConfig, memoryBroker } from '../testing/memory-broker.ts'
 import { RawClient, requestBytes } from '../testing/raw-client.ts'
 import { batchOf, fetchRequest, produceOne, produceRequest, StillWorld } from '../testing/still-world.ts'
 import { ConnectionLimits } from './connection-limits.ts'
-import { BrokerListener, type ListenerOptions } from './listener.ts'
+import { BrokerListener, ClientLog, type ListenerOptions, WARNINGS_MAX, WARNINGS_PER_SECOND } from './listener.ts'
 import { RequestMemory } from './request-memory.ts'
 
 const HELLO = { clientSoftwareName: 'test', clientSoftwareVersion: '1' }
@@ -314,4 +314,23 @@ test('connections over real sockets are served, refused beyond the limit, and cl
   assert.equal(await refused.frame(), null)
   await broker[Symbol.asyncDispose]()
   for (const client of clients) assert.equal(await client.frame(), null)
+})
+
+test('clients that are refused without an end write few lines, and the others are counted', async () => {
+  const [logger, timers] = [new MemoryLogger(), new FakeTime()]
+  using log = new ClientLog({ name: 'SSL', logger, timers })
+  const warn = (count: number) => {
+    for (let i = 0; i < count; i++) log.warn('refused')
+  }
+  warn(WARNINGS_MAX + 5)
+  await timers.run(1000)
+  assert.equal(logger.lines.length, WARNINGS_MAX + 1)
+  assert.equal(logger.lines.at(-1)!.message, '5 more warnings about clients were not logged')
+  warn(WARNINGS_PER_SECOND + 7)
+  await timers.run(1000)
+  assert.equal(logger.lines.length, WARNINGS_MAX + 1 + WARNINGS_PER_SECOND + 1)
+  await timers.run(100_000)
+  logger.lines.length = 0
+  warn(WARNINGS_MAX)
+  assert.equal(logger.lines.length, WARNINGS_MAX)
 })

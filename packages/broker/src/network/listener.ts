@@ -4,18 +4,17 @@
  */
 import { ByteBudget } from '@ottla/base/byte-budget.ts'
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
 import type { HttpHandler } from '@ottla/base/network/http-server.ts'
 import type { Listening, Network, NetworkError, Connection as Socket } from '@ottla/base/network/network.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import type { BrokerConfig } from '../config.ts'
 import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
-import { ANONYMOUS, ClientIdentity } from '../handlers/request/request-context.ts'
+import { ANONYMOUS, ClientIdentity } from '../handlers/request/client-identity.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import { BrowserConnections, NO_CONSOLE, ONLY_FOR_BROKERS } from './browser-connections.ts'
-import { ClientLog } from './client-log.ts'
 import { ClientConnection, type ClientConnectionOptions } from './connection.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import type { Arrival } from './connection-rates.ts'
@@ -41,6 +40,11 @@ const NOT_ACCEPTED_MS = 1_000
 const LOGIN_FRAME_BYTES_MAX = 8 * 1_048_576
 /** How long half a request may hold these bytes while other clients wait for them to log in. */
 export const HALF_LOGIN_MS_MAX = 1_000
+
+/** Warnings that are written at once. */
+export const WARNINGS_MAX = 1000
+/** Warnings a second that are written after that. */
+export const WARNINGS_PER_SECOND = 20
 
 export interface ListenerOptions {
   readonly name: string
@@ -364,4 +368,58 @@ export class BrokerListener implements AsyncDisposable {
 function refuseSocket(socket: Socket): void {
   socket.handlers = { onData: () => {}, onClose: () => {} }
   socket.destroy()
+}
+
+interface ClientLogOptions {
+  /** The name of the listener. */
+  readonly name: string
+  readonly logger: Logger
+  readonly timers: Timers
+}
+
+/**
+ * The log of one listener for what happens to single connections. Whoever reaches the port can cause warnings, and refused
+ * clients come back at once. So after many warnings only a few a second are written, and the others are counted.
+ */
+export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disposable {
+  readonly #options: ClientLogOptions
+  /** Warnings that may still be written. */
+  #left = WARNINGS_MAX
+  #leftOut = 0
+  /** Runs until `#left` is full again. */
+  #second: Timer | null = null
+
+  constructor(options: ClientLogOptions) {
+    this.#options = options
+  }
+
+  debug(message: string, fields?: LogFields): void {
+    this.#options.logger.debug(message, fields)
+  }
+
+  error(message: string, fields?: LogFields): void {
+    this.#options.logger.error(message, fields)
+  }
+
+  warn(message: string, fields?: LogFields): void {
+    this.#second ??= this.#options.timers.after(1000, () => this.#endSecond())
+    if (this.#left === 0) {
+      this.#leftOut++
+    } else {
+      this.#left--
+      this.#options.logger.warn(message, fields)
+    }
+  }
+
+  #endSecond(): void {
+    const { name: listener, logger, timers } = this.#options
+    this.#left = Math.min(WARNINGS_MAX, this.#left + WARNINGS_PER_SECOND)
+    if (this.#leftOut > 0) logger.warn(`${this.#leftOut} more warnings about clients were not logged`, { listener })
+    this.#leftOut = 0
+    this.#second = this.#left < WARNINGS_MAX ? timers.after(1000, () => this.#endSecond()) : null
+  }
+
+  [Symbol.dispose](): void {
+    this.#second?.cancel()
+  }
 }

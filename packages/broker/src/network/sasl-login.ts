@@ -18,7 +18,7 @@ import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol/codec.t
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { encodeResponse, type RequestHeader, readRequestHeader } from '@ottla/protocol/frame.ts'
 import type { Dispatched, Frame, RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
-import type { ClientIdentity } from '../handlers/request/request-context.ts'
+import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { LoginError, type SaslExchange, type SaslMechanism } from '../security/sasl/mechanism.ts'
 
 /** How long a client may take to log in. */

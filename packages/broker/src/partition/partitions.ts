@@ -3,12 +3,16 @@
  * they say. log-opener.ts opens their logs, and partition-directories.ts knows which directory belongs to which partition.
  */
 
+import { basename } from 'node:path'
 import { assert } from '@ottla/base/assert.ts'
+import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
 import { LayeredMap } from '@ottla/base/layered-map.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { BrokerConfig } from '../config.ts'
 import type { LogDirectoryCheckpoints } from '../log/files/checkpoint-file.ts'
 import { DelayedRemovals } from '../log/files/delayed-removals.ts'
+import type { RememberedLog } from '../log/recovery/log-summaries-file.ts'
+import { stampOf } from '../log/recovery/log-summary.ts'
 import { emptyImage, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
 import type { WithProbes } from '../probes/probes.ts'
 import { type Held, lowerCheckpoints } from './held-partitions.ts'
@@ -24,7 +28,6 @@ import { TopicSettings } from './topic-settings.ts'
 import { DirectoryHealth } from './upkeep/directory-health.ts'
 import { LogRetention } from './upkeep/log-retention.ts'
 import { LostFiles, lostFileOf } from './upkeep/lost-files.ts'
-import { rememberLogs } from './upkeep/remember-logs.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */
@@ -393,4 +396,41 @@ async function closeEach(partitions: Iterator<Partition>, logger: Logger): Promi
     }
   }
   return wereClosed
+}
+
+interface HeldLog {
+  readonly partition: Partition
+  readonly directory: LogDirectory
+}
+
+interface RememberOptions {
+  readonly disk: Disk
+  readonly directories: readonly LogDirectory[]
+  readonly logger: Logger
+  readonly removals: DelayedRemovals
+}
+
+/**
+ * Writes down the state of the logs at a clean stop, so that the next start does not need to read their files.
+ * All logs have to be closed completely, with their checkpoints written.
+ */
+function rememberLogs({ disk, directories, logger, removals }: RememberOptions, closed: readonly HeldLog[]): void {
+  try {
+    for (const directory of directories) {
+      // If a log still has files to delete, the next start reads its directory and removes them.
+      const its = closed.filter((one) => one.directory === directory && !removals.hasLeft(one.partition.log.directory))
+      directory.remember(its.map(({ partition }) => remembered(disk, partition)).filter((log) => log !== null))
+    }
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error
+    // This only makes the next start slower.
+    logger.warn('Cannot write the state of the logs: the next start takes longer, and nothing is lost', { error })
+  }
+}
+
+/** Null if the files on disk differ from what the log expects. Then the next start reads them. */
+function remembered(disk: Disk, { topicId, log }: Partition): RememberedLog | null {
+  const { summary } = log
+  const stamp = summary && stampOf(disk, log.directory, summary)
+  return stamp && { name: basename(log.directory), topicId, summary: summary!, stamp }
 }

@@ -5,7 +5,6 @@
 import type { Clock } from '@ottla/base/time/clock.ts'
 import type { ClientQuotas, QuotaClient } from './client-quotas.ts'
 import type { RateWindows } from './sampled-rate.ts'
-import { TokenBucket } from './token-bucket.ts'
 
 /** Clients whose use is remembered. Beyond this, the client is forgotten that has changed nothing for the longest time. */
 const BUCKETS_MAX = 10_000
@@ -88,5 +87,28 @@ class MutationBill {
   /** How long the client must pause from now on: the time that the request itself has taken counts. */
   get pauseMs(): number {
     return Math.max(0, Math.round(this.#paidMs - this.#options.clock.monotonicMs()))
+  }
+}
+
+/**
+ * What a client may still use, for quotas whose load comes in bursts. Computed as in Kafka: the bucket begins full, holds what the
+ * rate gives in `windows × windowMs`, and is refilled all the time. It may fall below zero by one use of any size. Pure: the caller
+ * passes the time of a monotonic clock.
+ */
+class TokenBucket {
+  #left = Number.POSITIVE_INFINITY
+  #atMs = 0
+
+  /** What is left, below zero if too much was used. `perSecond` may change between calls. */
+  left(perSecond: number, { windows, windowMs }: RateWindows, nowMs: number): number {
+    const refilled = this.#left + (perSecond * (nowMs - this.#atMs)) / 1000
+    this.#left = Math.min(refilled, (perSecond * windows * windowMs) / 1000)
+    this.#atMs = nowMs
+    return this.#left
+  }
+
+  /** Call `left` before, which refills the bucket. */
+  take(amount: number): void {
+    this.#left -= amount
   }
 }

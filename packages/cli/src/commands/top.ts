@@ -1,10 +1,12 @@
 /** Owns `ottla top`: live on a terminal, otherwise one page as a table or as JSON. */
+
+import { printable } from '@ottla/base/printable.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json } from '../output.ts'
+import { padded, widthOf } from '../text-width.ts'
 import { BrokersReader } from '../top/cluster-reader.ts'
 import { showLive } from '../top/live-view.ts'
-import { pageOf } from '../top/pages.ts'
-import { plainText } from '../top/plain-text.ts'
+import { type Page, pageOf, type Section } from '../top/pages.ts'
 import type { List, Reading } from '../top/readings.ts'
 
 interface TopOptions extends BrokerOptions {
@@ -44,4 +46,19 @@ function figuresOf(reading: Reading): unknown {
   if (reading.page === 'brokers') return reading.brokers
   const { page: _, ...figures } = reading
   return figures
+}
+
+/** A page of `ottla top` for a file or another program: all rows and columns, as wide as they are, without colours. */
+function plainText({ sentences, sections }: Page): string {
+  const said = sentences.map(({ text }) => `${printable(text)}\n`).join('')
+  return [...(said === '' ? [] : [said]), ...sections.map(tableText)].join('\n')
+}
+
+function tableText({ columns, rows, empty }: Section): string {
+  if (rows.length === 0) return `${empty}\n`
+  const cells = rows.map((row) => row.cells().map((cell) => printable(typeof cell === 'string' ? cell : cell.text)))
+  const texts = [columns.map(({ title }) => title), ...cells]
+  const widths = columns.map((_, i) => texts.reduce((widest, row) => Math.max(widest, widthOf(row[i]!)), 0))
+  const lines = texts.map((row) => row.map((text, i) => padded(text, widths[i]!, columns[i])).join('  '))
+  return lines.map((line) => `${line.trimEnd()}\n`).join('')
 }

@@ -1,7 +1,7 @@
 /** Owns `ottla topic alter --replication-factor`: each partition of the topic gets this many replicas, by a reassignment. */
 import { describeTopics } from '@ottla/client/admin.ts'
+import type { BalancedBroker, BalancedPartition, ClusterState } from '../balance/cluster-state.ts'
 import { TooFewBrokersError } from '../balance/plan.ts'
-import { planReplicaCount } from '../balance/replica-count.ts'
 import { readCluster } from '../balance/snapshot.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
@@ -27,4 +27,90 @@ export async function alterReplicas(
   }
   const again = `ottla topic alter ${name} --replication-factor ${count} --execute`
   await carryOut(context, wanted, { ...options, client, again })
+}
+
+/**
+ * Chooses the brokers of a topic whose partitions get another number of replicas. Pure.
+ *
+ * Replicas that exist stay as far as possible, in their order, so that leaders stay and little is copied. New ones go to the
+ * machine and the rack that have none yet, and there to the broker with the fewest bytes.
+ * Throws TooFewBrokersError.
+ */
+export function planReplicaCount(
+  { brokers, partitions }: ClusterState,
+  { topic, count }: { readonly topic: string; readonly count: number },
+): PlannedReplicas[] {
+  const running = new Map(
+    brokers.map((broker): [number, Candidate] => {
+      return [broker.id, { broker, weight: 0, roomBytes: broker.roomBytes ?? Number.POSITIVE_INFINITY }]
+    }),
+  )
+  for (const { replicas, bytes } of partitions) {
+    for (const id of replicas) {
+      const candidate = running.get(id)
+      if (candidate !== undefined) candidate.weight += weightOf(bytes)
+    }
+  }
+  return partitions
+    .filter((partition) => partition.topic === topic)
+    .map((partition) => {
+      const replicas = chosen(partition, { running, count })
+      for (const id of replicas.filter((id) => !partition.replicas.includes(id))) {
+        const candidate = running.get(id)!
+        candidate.weight += weightOf(partition.bytes)
+        candidate.roomBytes -= partition.bytes
+      }
+      return { topic, partition: partition.partition, replicas }
+    })
+}
+
+interface Candidate {
+  readonly broker: BalancedBroker
+  /** The bytes of its replicas, and one for each, so that empty partitions are spread too. */
+  weight: number
+  roomBytes: number
+}
+
+interface Choice {
+  readonly running: ReadonlyMap<number, Candidate>
+  readonly count: number
+}
+
+function weightOf(bytes: number): number {
+  return bytes + 1
+}
+
+function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartition, choice: Choice): number[] {
+  const { running, count } = choice
+  const kept = count < existing.length ? take([], existing, choice) : existing
+  const others = Array.from(running.values())
+    .filter(({ broker, roomBytes }) => !existing.includes(broker.id) && roomBytes >= bytes)
+    .sort((a, b) => a.weight - b.weight || a.broker.id - b.broker.id)
+    .map(({ broker }) => broker.id)
+  const replicas = take(kept, others, choice)
+  if (replicas.length === count) return replicas
+  const reason = `only ${replicas.length} brokers have a replica, or run and have room for one`
+  throw new TooFewBrokersError(`Cannot give "${topic}-${partition}" ${count} replicas: ${reason}`)
+}
+
+/** Adds candidates until there are `count`: each time the first of those that share the least with the ones before. */
+function take(before: readonly number[], candidates: readonly number[], { running, count }: Choice): number[] {
+  const taken = [...before]
+  const left = new Set(candidates)
+  const sharedBy = (id: number): number => {
+    const broker = running.get(id)?.broker
+    // A replica on a stopped broker is the first to go.
+    if (broker === undefined) return Number.POSITIVE_INFINITY
+    const beside = taken.flatMap((other) => running.get(other)?.broker ?? [])
+    const onHost = beside.filter(({ host }) => host !== undefined && host === broker.host).length
+    const inRack = beside.filter(({ rack }) => rack !== null && rack === broker.rack).length
+    return onHost * (taken.length + 1) + inRack
+  }
+  while (taken.length < count && left.size > 0) {
+    const least = Math.min(...Array.from(left, sharedBy))
+    const next = [...left].find((id) => sharedBy(id) === least)!
+    taken.push(next)
+    left.delete(next)
+  }
+  return taken
 }

@@ -4,9 +4,12 @@ import type { Terminal, TerminalListener } from '@ottla/base/process/terminal.ts
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { Frame } from './frame.ts'
 import { type ClusterReader, isSamePlace, type Place, type Shown } from './readings.ts'
 import { type Moment, Screen } from './screen.ts'
+
+/** Terminals that know these codes show all lines at once. Others ignore them. */
+const BEGIN = '\x1b[?2026h'
+const END = '\x1b[?2026l'
 
 export interface LiveViewOptions {
   readonly reader: ClusterReader
@@ -172,5 +175,24 @@ class LiveView {
   #now(): Moment {
     const { clock } = this.#options
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
+  }
+}
+
+/** Remembers what a terminal shows, and writes only the lines that have changed. */
+class Frame {
+  #lines: readonly string[] | null = null
+
+  /** What to write so that the terminal shows these lines. Empty if it does already. */
+  update(lines: readonly string[]): string {
+    const known = this.#lines
+    const changed = lines.flatMap((line, i) => (known?.[i] === line ? [] : [`\x1b[${i + 1};1H\x1b[2K${line}`]))
+    this.#lines = lines
+    if (changed.length === 0) return ''
+    return `${BEGIN}${known === null ? '\x1b[0m\x1b[2J' : ''}${changed.join('')}${END}`
+  }
+
+  /** The terminal was cleared, or has another size. */
+  forget(): void {
+    this.#lines = null
   }
 }

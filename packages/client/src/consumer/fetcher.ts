@@ -11,14 +11,15 @@ import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError } from '../errors.ts'
+import type { PartitionMetadata } from '../metadata.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import { FetchBuffer } from './fetch-buffer.ts'
+import { RETRY_MS_MAX } from './fetch-errors.ts'
 import { FETCH_DEFAULTS, type FetcherSettings, type FetchOptions } from './fetch-options.ts'
 import { endSession, type FetchedPartition, fetchFrom } from './fetch-request.ts'
 import { FetchSession } from './fetch-session.ts'
 import { FetchedBatch } from './fetched-batch.ts'
 import { CorruptBatchError, type PartitionPosition } from './partition-position.ts'
-import { brokerFor, readFromReplica } from './read-replica.ts'
 import { ResponseMemory } from './response-memory.ts'
 import { UnreadPartitions } from './unread-partitions.ts'
 
@@ -372,4 +373,33 @@ export class Fetcher {
     }
     timers.sleep(Math.max(0, atMs - clock.monotonicMs()), { signal }).then(wake, () => {})
   }
+}
+
+/**
+ * The broker from which a partition is read: the replica that the leader has named (KIP-392) if it is still in the cluster,
+ * otherwise the leader, or null.
+ */
+function brokerFor({ metadata, connections }: Client, position: PartitionPosition, nowMs: number): number | null {
+  const nearest = position.nearest(nowMs)
+  if (nearest !== null && connections.brokers.has(nearest)) return nearest
+  position.readFromLeader()
+  const leader = metadata.leader(position.topic, position.partition)
+  return leader === undefined || isDeposed(leader, position, nowMs) ? null : leader.leaderId
+}
+
+/**
+ * Whether this consumer, or the commit of its group, knows records of a later leader epoch than the metadata does.
+ * The old leader may not know yet that it was replaced. It would answer that these records are out of range. After
+ * RETRY_MS_MAX the old leader is asked all the same, because the records may be those of a deleted topic.
+ */
+function isDeposed({ leaderEpoch }: PartitionMetadata, position: PartitionPosition, nowMs: number): boolean {
+  if (leaderEpoch < 0 || leaderEpoch >= position.lastEpoch) return false
+  return position.failures === 0 || nowMs - position.failingSinceMs < RETRY_MS_MAX
+}
+
+/** Reads from this replica until the metadata is old. Then the leader is asked again. Returns false if it is not in the cluster. */
+function readFromReplica({ metadata, ports, connections }: Client, position: PartitionPosition, brokerId: number) {
+  if (!connections.brokers.has(brokerId)) return false
+  position.readFrom(brokerId, ports.clock.monotonicMs() + metadata.ageMsMax)
+  return true
 }

@@ -10,7 +10,6 @@ import { DisposedError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
-import { BatchSize } from './group/batch-size.ts'
 import type { Delivery } from './group/delivery.ts'
 import { GroupMember, type GroupMemberOptions, PROCESSING_TIMEOUT_MS } from './group/group-member.ts'
 import { groupProtocol } from './group/group-protocol.ts'
@@ -32,6 +31,11 @@ import {
   subscriptionOf,
 } from './group-consumer-options.ts'
 import { RecordIterator } from './record-iterator.ts'
+
+/** As many as Java's consumer gives at once. */
+const RECORDS_MAX = 500
+/** The time for one batch, as a share of `processingTimeoutMs`. */
+const TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -401,4 +405,31 @@ function keysOf({ concurrency }: ForEachOptions): number | null {
 function checkedCount(count: number): number {
   if (Number.isSafeInteger(count) && count >= 1) return count
   throw new RangeError(`Cannot handle records with concurrency ${count}: give a whole number from 1 on`)
+}
+
+/**
+ * Decides how many records a member hands out as one batch, where small batches wait. Programs that send records one by one
+ * make batches of one record. A consumer with a transaction, or a call of a database, for each of them would fall
+ * behind. So batches are joined, more and more of them while the program is quick with them. A program that needs long
+ * for a record gets each batch alone, as it must ask for more within `processingTimeoutMs`.
+ */
+class BatchSize {
+  readonly #quickMs: number
+  #recordsMax = 1
+
+  constructor(options: { processingTimeoutMs: number }) {
+    this.#quickMs = options.processingTimeoutMs * TIME_SHARE
+  }
+
+  /** Larger batches are not joined with others. */
+  get recordsMax(): number {
+    return this.#recordsMax
+  }
+
+  /** The program has processed so many records, in this time. */
+  learn(recordCount: number, tookMs: number): void {
+    const isQuick = tookMs <= this.#quickMs
+    const fitting = isQuick ? Math.max(this.#recordsMax, recordCount * 2) : (recordCount * this.#quickMs) / tookMs
+    this.#recordsMax = Math.max(1, Math.min(RECORDS_MAX, Math.floor(fitting)))
+  }
 }

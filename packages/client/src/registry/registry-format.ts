@@ -2,11 +2,13 @@
  * The format of keys or values whose schemas are in a registry: finds the schema to write with, once for each subject, and the schema of
  * each record that is read.
  */
+
+import type { Clock } from '@ottla/base/time/clock.ts'
+import { dateOf, msOfDate } from '@ottla/base/time/iso-time.ts'
 import { SchemaRegistryError } from '../errors.ts'
 import type { LateFormat, NewRecordPart, RecordPart } from '../formats.ts'
 import { FormatError } from './byte-reader.ts'
-import { KeptAnswers } from './kept-answers.ts'
-import { loadKind } from './load-kind.ts'
+import { isInstance, tagOf } from './exact-values.ts'
 import type { PatientRegistry } from './patient-registry.ts'
 import type { Longs } from './plain-values.ts'
 import {
@@ -16,9 +18,15 @@ import {
   type SchemaType,
   schemaOf,
 } from './registered-schema.ts'
-import { type Decode, InvalidSchemaError, type SchemaKind, type SchemaWriter } from './schema-kind.ts'
-import { snapshot } from './snapshot.ts'
+import { type Decode, InvalidSchemaError, type KindOptions, type SchemaKind, type SchemaWriter } from './schema-kind.ts'
 import { guidHeader, readMark, schemaHeader, withId } from './wire-format.ts'
+
+/** Deeper parts are not copied. */
+const DEPTH_MAX = 100
+
+const ANSWERS_MAX = 1_000
+/** For so long an error is the answer, so that a busy consumer does not ask again for each record. */
+const ERROR_AGE_MS_MAX = 5_000
 
 /** What a schema belongs to. A registry checks that the schemas of one subject fit each other. */
 export interface SubjectOf {
@@ -206,4 +214,136 @@ function nameOf(path: string): string {
 
 function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
+}
+
+/** Loads the code for a kind of schemas when a program uses it: protobufjs and ajv are large. */
+async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaKind> {
+  if (type === 'AVRO') return new (await import('./avro/avro-kind.ts')).AvroKind(options)
+  if (type === 'JSON') return new (await import('./json/json-kind.ts')).JsonKind(options)
+  return new (await import('./protobuf/protobuf-kind.ts')).ProtobufKind(options)
+}
+
+/** A value of `JSON.rawJSON` is immutable, and its copy would be an ordinary object. */
+const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean }
+
+/** Copies a value that is encoded later than it is given: until then, the program may change it. */
+export function snapshot(value: unknown): unknown {
+  return copyOf(value, new Map(), 0)
+}
+
+/** Each object is copied once: with references back to a parent, the number of paths grows exponentially. */
+function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
+  if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
+  const timeMs = msOfDate(value)
+  if (timeMs !== null) return copyOfDate(value, timeMs)
+  if (hasHiddenToJson(value)) return value
+  const known = copies.get(value)
+  if (known !== undefined) return known
+  if (Array.isArray(value)) {
+    const items: unknown[] = []
+    copies.set(value, items)
+    for (const item of value) items.push(copyOf(item, copies, depth + 1))
+    return items
+  }
+  if (isRawJSON?.(value) || (isInstance(value) && mayHideContent(value))) return value
+  const copy: object = isInstance(value) ? Object.create(Object.getPrototypeOf(value)) : {}
+  copies.set(value, copy)
+  for (const [name, part] of Object.entries(value))
+    Object.defineProperty(copy, name, { value: copyOf(part, copies, depth + 1), enumerable: true })
+  return copy
+}
+
+/** A Date of a subclass, or with its own `toJSON`, may be encoded differently than a plain one. */
+function copyOfDate(date: object, timeMs: number): object {
+  const copy = dateOf(timeMs)
+  return Object.getPrototypeOf(date) === Object.getPrototypeOf(copy) && !Object.hasOwn(date, 'toJSON') ? copy : date
+}
+
+/** A copy has only the items of an array, and only the enumerable properties of another object. */
+function hasHiddenToJson(value: object): boolean {
+  return 'toJSON' in value && (Array.isArray(value) || !Object.keys(value).includes('toJSON'))
+}
+
+/** Built-in classes, getters, `toJSON` and `then` may depend on private state, which a copy lacks. */
+function mayHideContent(instance: object): boolean {
+  if (tagOf(instance) !== 'Object' || 'toJSON' in instance || 'then' in instance) return true
+  if (Object.getOwnPropertyNames(instance).length !== Object.keys(instance).length) return true
+  for (let one = Object.getPrototypeOf(instance); Object.getPrototypeOf(one) !== null; one = Object.getPrototypeOf(one))
+    if (Object.values(Object.getOwnPropertyDescriptors(one)).some(({ get }) => get !== undefined)) return true
+  return false
+}
+
+type Entry<T> = { readonly value: T } | { readonly error: unknown }
+
+interface KeptAnswersOptions<T> {
+  readonly clock: Clock
+  readonly ask: (key: string) => Promise<T>
+  /** How long a good answer is new, in ms. */
+  readonly ageMsMax: number
+  /** Whether the same question may soon have another answer. Such errors are not kept. */
+  readonly isTemporary: (error: unknown) => boolean
+}
+
+/**
+ * Keeps a bounded number of answers by their keys. Callers that ask for the same key at the same time share one request. A good answer
+ * that has become old is still given while a new one is fetched, so nobody waits for a registry that is away.
+ */
+class KeptAnswers<T> {
+  readonly #options: KeptAnswersOptions<T>
+  readonly #entries = new Map<string, { entry: Entry<T>; untilMs: number }>()
+  readonly #asked = new Map<string, Promise<T>>()
+
+  constructor(options: KeptAnswersOptions<T>) {
+    this.#options = options
+  }
+
+  /** Undefined if nothing is known: use `find`. Throws the error that was the last answer. */
+  known(key: string): T | undefined {
+    const kept = this.#entries.get(key)
+    if (kept === undefined) return undefined
+    const isOld = this.#options.clock.monotonicMs() >= kept.untilMs
+    if ('value' in kept.entry) {
+      if (isOld && !this.#asked.has(key)) this.#ask(key).catch(() => {})
+      return kept.entry.value
+    }
+    if (!isOld) throw kept.entry.error
+    this.#entries.delete(key)
+    return undefined
+  }
+
+  /** Rejects with the error of `ask`. */
+  async find(key: string): Promise<T> {
+    return this.known(key) ?? (await (this.#asked.get(key) ?? this.#ask(key)))
+  }
+
+  #ask(key: string): Promise<T> {
+    const asked = this.#options.ask(key).then(
+      (value) => {
+        this.#keep(key, { value }, this.#options.ageMsMax)
+        return value
+      },
+      (error: unknown) => {
+        this.#failed(key, error)
+        throw error
+      },
+    )
+    this.#asked.set(key, asked)
+    return asked
+  }
+
+  #failed(key: string, error: unknown): void {
+    const before = this.#entries.get(key)?.entry
+    if (before !== undefined && 'value' in before) this.#keep(key, before, ERROR_AGE_MS_MAX)
+    else if (this.#options.isTemporary(error)) this.#asked.delete(key)
+    else this.#keep(key, { error }, ERROR_AGE_MS_MAX)
+  }
+
+  #keep(key: string, entry: Entry<T>, forMs: number): void {
+    this.#asked.delete(key)
+    this.#entries.delete(key)
+    const [oldest] = this.#entries.keys()
+    if (this.#entries.size >= ANSWERS_MAX) this.#entries.delete(oldest!)
+    this.#entries.set(key, { entry, untilMs: this.#options.clock.monotonicMs() + forMs })
+  }
 }

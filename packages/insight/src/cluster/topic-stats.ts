@@ -1,9 +1,10 @@
 /** The costly figures of topics: bytes, numbers of records and the newest record. */
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
+import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
 import type { Access } from '../cluster-memory.ts'
-import { lastRecordTimes } from '../records/last-records.ts'
+import { patiently } from '../records/patiently.ts'
 import type { TopicFigures } from '../views.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 
@@ -114,4 +115,37 @@ function sum(values: readonly number[]): number {
 function later(a: number | null, b: number | null): number | null {
   if (a === null || b === null) return a ?? b
   return Math.max(a, b)
+}
+
+interface LastRecord {
+  readonly topic: string
+  readonly partition: number
+  /**
+   * Null if the last offset holds no record, but the mark at the end of a transaction, and if the caller may not read the topic.
+   */
+  readonly timestampMs: number | null
+}
+
+interface End {
+  readonly topic: string
+  readonly partition: number
+  /** The end offset of a partition that is not empty. */
+  readonly end: number
+}
+
+/** Finds the time of the last record of partitions, with one fetch for all of them. */
+async function lastRecordTimes({ client, memory }: Access, partitions: readonly End[]): Promise<LastRecord[]> {
+  const found = new Map<string, number>()
+  await memory.readable.read(partitions, async (some) => {
+    const assignments = some.map(({ topic, partition, end }) => ({ topic, partition, from: end - 1, until: end }))
+    const options = { assignments, onOutOfRange: 'end', partitionBytesMax: 65_536 } as const
+    await using consumer = await AssignedConsumer.open(client, options)
+    for await (const batch of patiently(consumer)) {
+      const last = batch.records().at(-1)
+      if (last !== undefined) found.set(`${batch.partition} ${batch.topic}`, last.timestampMs)
+    }
+  })
+  return partitions.map(({ topic, partition }) => {
+    return { topic, partition, timestampMs: found.get(`${partition} ${topic}`) ?? null }
+  })
 }

@@ -9,11 +9,39 @@ import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { SchemaRegistryError } from '@ottla/client/errors.ts'
 import { ByteReader } from '@ottla/client/registry/byte-reader.ts'
+import { decimalText } from '@ottla/client/registry/decimal-text.ts'
 import { type ReferencedSchema, type RegisteredSchema, schemaOf } from '@ottla/client/registry/registered-schema.ts'
 import type { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
+import { timeText } from '@ottla/client/registry/time-text.ts'
+import type { ValueMaker } from '@ottla/client/registry/value-maker.ts'
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
-import { jsonMaker } from './json-maker.ts'
+import { bytesJson, floatJson, listJson, numberJson, objectJson } from './json-values.ts'
+
+/** Makes JSON text of decoded records, in the form in which the console shows them. */
+const jsonMaker: ValueMaker<string> = {
+  null: 'null',
+  boolean: String,
+  integer: String,
+  float: floatJson,
+  double: numberJson,
+  bytes: bytesJson,
+  string: (value) => JSON.stringify(value),
+  decimal: decimalText,
+  time: (value, time) => `"${timeText(value, time)}"`,
+  list: listJson,
+  map: (names, values) => objectJson(names.map((name, index) => [name, values[index]!])),
+  record: (names) => {
+    const starts = names.map((name, index) => `${index === 0 ? '{' : ','}${JSON.stringify(name)}:`)
+    if (starts.length === 0) return () => '{}'
+    return (values) => {
+      let json = ''
+      for (let i = 0; i < starts.length; i++) json += starts[i]! + values[i]!
+      return `${json}}`
+    }
+  },
+  named: (type, value) => objectJson([[type, value]]),
+}
 
 export interface SchemaDecoder {
   readonly as: Content['as']

@@ -11,7 +11,6 @@ import { mayBeMessagePack, messagePackJson } from '../formats/message-pack.ts'
 import { type Schemas, schemaName, type Unreadable, unreadable } from '../formats/schemas.ts'
 import { fieldText, readJson, UNKNOWN_FIELD } from '../json-text.ts'
 import type { Content, ReasonCode, RecordRow } from '../views.ts'
-import { contentOf, isJson } from './content.ts'
 import type { Masks } from './masks.ts'
 import { type FilteredRecord, filtered } from './record-filter.ts'
 import type { ReadRecord } from './transactions.ts'
@@ -34,6 +33,9 @@ const COLUMN_TEXT_MAX = 4 * 1024 * 1024
 const NONE: readonly string[] = []
 /** What the headers that tell schemas have in common. */
 const SCHEMA_HEADER = '_schema_id'
+
+/** Larger values count as JSON by their first and last character. */
+const PARSED_BYTES_MAX = 262_144
 
 type Part = 'key' | 'value'
 type Headers = Readonly<ReturnType<FilteredRecord['headers']>>
@@ -285,4 +287,47 @@ function cutTo(content: Content, lengthMax: number): Content {
   if (text.length <= lengthMax) return content
   const isHalf = /[\ud800-\udbff]/.test(text[lengthMax - 1] ?? '')
   return { ...content, text: keptText(text, isHalf ? lengthMax - 1 : lengthMax), cut: true }
+}
+
+/** Shows bytes as people read them. The text of a value is never parsed and written again, so each digit stays as it was sent. */
+export function contentOf(all: Buffer | null, bytesMax: number = Number.POSITIVE_INFINITY): Content {
+  if (all === null) return { as: 'null', text: '', bytes: 0, cut: false }
+  const cut = all.length > bytesMax
+  const shown = cut ? all.subarray(0, characterStart(all, bytesMax)) : all
+  const size = { bytes: all.length, cut }
+  const text = plainText(shown)
+  if (text !== null) return { as: isJson(all, text) ? 'json' : 'text', text, ...size }
+  const hex = (cut ? all.subarray(0, bytesMax) : all).toString('hex')
+  return { as: 'hex', text: hex, ...size, ...numberOf(all) }
+}
+
+/** As Java's serializers write an int and a long. */
+function numberOf(bytes: Buffer): Pick<Content, 'number'> {
+  if (bytes.length === 4) return { number: String(bytes.readInt32BE()) }
+  return bytes.length === 8 ? { number: String(bytes.readBigInt64BE()) } : {}
+}
+
+/** The last place at or before `at` where no character is cut in two. */
+function characterStart(bytes: Buffer, at: number): number {
+  let start = at
+  while (start > 0 && start > at - 4 && (bytes[start]! & 0xc0) === 0x80) start--
+  return start
+}
+
+/** Only objects and lists: a number or a word is as well a text. `shown` is the beginning of the text, or all of it. */
+function isJson(all: Buffer, shown: string): boolean {
+  const first = /^\s*([{[])/.exec(shown)?.[1]
+  if (first === undefined) return false
+  if (all.length > PARSED_BYTES_MAX)
+    return all
+      .subarray(-16)
+      .toString('latin1')
+      .trimEnd()
+      .endsWith(first === '{' ? '}' : ']')
+  try {
+    JSON.parse(shown.length === all.length ? shown : all.toString())
+    return true
+  } catch {
+    return false
+  }
 }

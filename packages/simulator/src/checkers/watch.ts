@@ -2,20 +2,23 @@
  * Checks the cluster every few milliseconds of a run, and counts events. At every moment a leader's high watermark must lie
  * within its log, and must not move back within its epoch.
  */
+
+import { possibleLeaders } from '@ottla/broker/metadata/controller/partition-change.ts'
 import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
+import { verifyImage, verifySuccession } from '@ottla/broker/metadata/image/verify-image.ts'
 import type { Partition } from '@ottla/broker/partition/partition.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
 import type { Place } from '../workloads/workload.ts'
 import type { Events } from './events.ts'
 import { InSyncSets, type Replica } from './in-sync.ts'
-import { Invariants } from './invariants.ts'
-import { Keepers } from './keepers.ts'
 import { Life } from './life.ts'
 import { LogLines } from './log-lines.ts'
 
 const GROUPS = '__consumer_offsets'
 const IN_TRANSACTIONS = [TRANSACTED, STREAMED, COPIED]
+
+const PAUSE_MS = 400
 
 interface Observed {
   readonly leaderEpoch: number
@@ -210,4 +213,100 @@ function isUnchanged(before: Observed, now: Omit<Observed, 'stableOffset'>): boo
     before.leaderEpoch === now.leaderEpoch &&
     before.isLeader === now.isLeader
   )
+}
+
+/**
+ * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses nothing that it
+ * has written. A machine that lost power has lost what was only in the page cache, until its replica has rejoined the ISR. The
+ * controller compares the logs of all candidates, so records may be lost only if every candidate has lost power. Pure.
+ */
+export class Keepers {
+  readonly #isServing: (id: number) => boolean
+  /** The replicas that have lost power. */
+  readonly #damaged = new Set<number>()
+  #candidates: readonly number[] = []
+  #inDoubt: readonly number[] = []
+  #excusedMs = Number.NEGATIVE_INFINITY
+
+  constructor(isServing: (id: number) => boolean) {
+    this.#isServing = isServing
+  }
+
+  /** Records that were acknowledged up to this time may be lost. */
+  get excusedMs(): number {
+    return this.#excusedMs
+  }
+
+  /** The partition has changed. */
+  update(partition: PartitionImage, nowMs: number): void {
+    this.#candidates = possibleLeaders(partition)
+    for (const id of this.#damaged) {
+      const hasRejoined = this.#inDoubt.includes(id) && partition.isr.includes(id) && this.#isServing(id)
+      if (hasRejoined || !this.#candidates.includes(id)) this.#damaged.delete(id)
+    }
+    this.#inDoubt = partition.lastKnownElr ?? []
+    // A broker that has lost power keeps its session for a while, and may be elected in that time.
+    this.#judge(nowMs)
+  }
+
+  lostPower(id: number, nowMs: number): void {
+    this.#damaged.add(id)
+    this.#judge(nowMs)
+  }
+
+  #judge(nowMs: number): void {
+    if (this.#candidates.every((id) => this.#damaged.has(id))) this.#excusedMs = nowMs
+  }
+}
+
+/**
+ * Calls the `verify()` of each part of a broker: what must be true there shows a fault long before a client can notice it. A call looks
+ * at everything that the part has in memory. So a partition is verified now and then while it changes, and once at the end.
+ */
+class Invariants {
+  readonly #anomalies: string[]
+  readonly #verifiedMs = new Map<number | Partition, number>()
+  readonly #told = new Set<string>()
+
+  constructor(anomalies: string[]) {
+    this.#anomalies = anomalies
+  }
+
+  /** The partition has changed. */
+  changed(partition: Partition, brokerId: number, nowMs: number): void {
+    if (this.#isDue(partition, nowMs)) this.partition(partition, brokerId)
+  }
+
+  partition(partition: Partition, brokerId: number): void {
+    this.#check(`${partition.topicName}-${partition.index} on broker ${brokerId}`, () => partition.verify())
+  }
+
+  /** `verify` checks the other parts of the broker. */
+  broker(id: number, nowMs: number, verify: () => void): void {
+    if (this.#isDue(id, nowMs)) this.#check(`broker ${id}`, verify)
+  }
+
+  /** The documents in the metadata store, and how they have changed. */
+  image(before: MetadataImage, image: MetadataImage): void {
+    this.#check('metadata', () => verifyImage(image))
+    this.#check('metadata', () => verifySuccession(before, image))
+  }
+
+  #isDue(what: number | Partition, nowMs: number): boolean {
+    if (nowMs - (this.#verifiedMs.get(what) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return false
+    this.#verifiedMs.set(what, nowMs)
+    return true
+  }
+
+  /** One anomaly for each rule. */
+  #check(name: string, verify: () => void): void {
+    try {
+      verify()
+    } catch (error) {
+      const { message } = error as Error
+      if (this.#told.has(message)) return
+      this.#told.add(message)
+      this.#anomalies.push(`invariant: ${name}: ${message}`)
+    }
+  }
 }

@@ -4,6 +4,7 @@
  * has no faults: this scenario tests the client.
  */
 import type { Random } from '@ottla/base/random.ts'
+import { pause } from '@ottla/base/time/repeat.ts'
 import { createTopics, listGroupOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
@@ -12,14 +13,18 @@ import { committedLog } from '../final-checks.ts'
 import type { Scenario } from '../search/scenario.ts'
 import type { Trial } from '../search/trial.ts'
 import { SETTINGS } from '../topics.ts'
-import { Application } from './application.ts'
 import { type ConsumerSetup, drawSetup, GROUP, INPUT, OUTPUT, PARTITIONS } from './consumer-setup.ts'
+import type { ApplicationOptions } from './handler.ts'
 import { Ledger } from './ledger.ts'
+import { Member } from './member.ts'
 
 const STEP_MS_MAX = 400
 const CATCH_UP_MS_MAX = 120_000
 /** The longest outage is longer than a session, and than the delivery timeout of the transactions. */
 const OUTAGES_MS = [200, 1500, 8000] as const
+
+const BROKER = 'broker-1'
+const RESTART_MS = 100
 
 export const CONSUMER_SCENARIO: Scenario = {
   name: 'consumers',
@@ -130,5 +135,62 @@ class ConsumerRun {
   async #checkCommitted(): Promise<void> {
     const offsets = await this.#cluster.time.until(listGroupOffsets(this.#client, GROUP))
     for (const offset of offsets) this.#ledger.committed(offset)
+  }
+}
+
+class Application {
+  readonly #options: ApplicationOptions
+  readonly #running: Promise<void>
+  #member: Member | null = null
+  #isStopped = false
+
+  constructor(options: ApplicationOptions) {
+    this.#options = options
+    this.#running = this.#run()
+  }
+
+  /** The records that its member has yet to process. */
+  unprocessed(): string[] {
+    return this.#member?.unprocessed() ?? []
+  }
+
+  /** Requests arrive meanwhile. */
+  async loseResponses(forMs: number): Promise<void> {
+    const { network, host, time, calm, trial } = this.#options
+    trial.log(`${host} receives no responses for ${forMs} ms`)
+    network.cutOneWay(BROKER, host)
+    await pause(forMs, { timers: time, signal: calm })
+    network.reset(BROKER, host)
+    network.heal(BROKER, host)
+  }
+
+  /** Another producer takes over one of its transactional ids. */
+  async fence(client: Client): Promise<void> {
+    const { host, random, trial } = this.#options
+    const transactionalId = `${host} ${random.below(PARTITIONS)}`
+    trial.log(`${transactionalId} is fenced`)
+    await using producer = new Producer(client, { transactionalId })
+    // The application may restart and fence this one in turn.
+    await producer.transaction(() => {}).catch(() => {})
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    await this.#member?.leave()
+    await this.#running
+    await this.#options.client[Symbol.asyncDispose]()
+  }
+
+  async #run(): Promise<void> {
+    const { time, trial, host } = this.#options
+    while (!this.#isStopped) {
+      this.#member = await Member.join(this.#options).catch((error: Error) => {
+        trial.log(`${host} cannot join: ${error.message}`)
+        return null
+      })
+      if (this.#isStopped) void this.#member?.leave()
+      await this.#member?.run()
+      await time.sleep(RESTART_MS)
+    }
   }
 }

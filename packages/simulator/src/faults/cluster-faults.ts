@@ -1,6 +1,8 @@
 /** The kinds of faults that any cluster can have, whatever its loads are. */
-import { ClientFaults } from './client-faults.ts'
-import { DiskFaults } from './disk-faults.ts'
+
+import { logFilePaths } from '../checkers/replica-logs.ts'
+import { EXPIRING_PLACE } from '../topics.ts'
+import { nameOf } from '../workloads/workload.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import { FileFaults } from './file-faults.ts'
 import { JointFaults } from './joint-faults.ts'
@@ -10,6 +12,14 @@ import { OldDataFaults } from './old-data-faults.ts'
 import { Outages } from './outages.ts'
 import { ProcessFaults } from './process-faults.ts'
 import { StoreFaults } from './store-faults.ts'
+
+/** Longer than the session timeout of a group's member. */
+const PAUSE_MS_MAX = 20_000
+
+const SLOW_SYNC_MS_MAX = 400
+/** Free space that is left on a disk that becomes full. */
+const ROOM_BYTES_MAX = 4096
+const FULL_MS_MAX = 4000
 
 /** What the loads of a run tolerate. All default to false. */
 export interface Tolerance {
@@ -35,4 +45,76 @@ export function clusterFaults(host: FaultHost, tolerance: Tolerance = {}): reado
   ]
   const excluded = hasExpiringRecords ? ['full-disk', 'broker-clock', 'unreadable-log-file'] : []
   return [...groups.flatMap(({ all }) => all), ...objects].filter(([name]) => !excluded.includes(name))
+}
+
+/** Client programs that are suspended for a while, as in a debugger or on a closed laptop. */
+class ClientFaults {
+  readonly #host: FaultHost
+
+  constructor(host: FaultHost) {
+    this.#host = host
+  }
+
+  get all(): readonly Fault[] {
+    return [['client-pause', () => this.#pause()]]
+  }
+
+  #pause(): void {
+    const { cluster, events, log, later, pick } = this.#host
+    const { clients } = cluster
+    const host = pick(clients.hosts)
+    events.count('client pause')
+    clients.pause(host)
+    const endMs = later(() => clients.goOn(host), PAUSE_MS_MAX)
+    log(`${host} stands still until ${endMs}`)
+  }
+}
+
+/** Disks that are slow or full, and disks that fail one write or one sync of one log. */
+class DiskFaults {
+  readonly #host: FaultHost
+
+  constructor(host: FaultHost) {
+    this.#host = host
+  }
+
+  get all(): readonly Fault[] {
+    return [
+      ['slow-fsync', (id) => this.#slowSyncs(id)],
+      ['full-disk', (id) => this.#fill(id)],
+      ['io-error', (id) => this.#failOnce(id)],
+    ]
+  }
+
+  #slowSyncs(id: number): void {
+    const { cluster, events, log, later } = this.#host
+    events.count('slow syncs')
+    cluster.slowSyncs(id, SLOW_SYNC_MS_MAX)
+    const endMs = later(() => cluster.slowSyncs(id))
+    log(`syncs of broker ${id} are slow until ${endMs}`)
+  }
+
+  /** Another program fills the disk, and frees the space later. */
+  #fill(id: number): void {
+    const { cluster, events, random, log, later } = this.#host
+    const free = cluster.fillDisk(id, random.below(ROOM_BYTES_MAX))
+    if (free === null) return
+    events.count('full disk')
+    const endMs = later(free, FULL_MS_MAX)
+    log(`the disk of broker ${id} is full until ${endMs}`)
+  }
+
+  /** One log fails. It is offline until the broker opens it again. */
+  #failOnce(id: number): void {
+    const { cluster, events, pick, log, later } = this.#host
+    const disk = cluster.disk(id)
+    // Of this topic only retention may take a log offline.
+    const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
+    if (paths.length === 0 || cluster.serving(id) === null) return
+    const [operation, path] = [pick(['write', 'sync'] as const), pick(paths)]
+    events.count(operation === 'write' ? 'failed write' : 'failed sync')
+    disk.failNext({ operation, path, code: 'EIO' })
+    later(() => disk.forgetFaults())
+    log(`the next ${operation} of "${path}" on broker ${id} fails`)
+  }
 }

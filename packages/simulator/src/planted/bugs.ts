@@ -19,14 +19,14 @@ const LOG = 'broker/src/log/log.ts'
 const LOG_CHANGES = 'broker/src/log/log-changes.ts'
 const PARTITION = 'broker/src/partition/partition.ts'
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
-const READER_HISTORY = 'broker/src/handlers/fetch/reader-history.ts'
+const PARTITION_READ = 'broker/src/handlers/fetch/partition-read.ts'
 const ISR_PLANS = 'broker/src/metadata/controller/isr-plans.ts'
 const OBJECT_WRITER = 'broker/src/log/diskless/object-writer.ts'
 const OBJECT_SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
 const LIVENESS = 'broker/src/metadata/controller/liveness-plans.ts'
 
 const DIVERGENCE_BY_OFFSET_ALONE: Edit = {
-  file: READER_HISTORY,
+  file: PARTITION_READ,
   from: 'if (end === null || (end.epoch === asked.lastFetchedEpoch && end.endOffset >= asked.fetchOffset)) return null',
   to: 'if (end === null || end.endOffset >= asked.fetchOffset) return null',
 }
@@ -120,7 +120,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'KIP-279: a follower whose last epoch its leader does not have keeps what it wrote in it',
     edits: [
       {
-        file: READER_HISTORY,
+        file: PARTITION_READ,
         from: '  if (end === null || (end.epoch === asked.lastFetchedEpoch &&',
         to: '  if (end === null || end.epoch !== asked.lastFetchedEpoch || (end.epoch === asked.lastFetchedEpoch &&',
       },

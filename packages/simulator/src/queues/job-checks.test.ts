@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkAttempts } from './attempt-checks.ts'
 import { type Attempt, type Job, JobHistory, RECOVERY_MS } from './job-history.ts'
-import { checkLag } from './lag-checks.ts'
 import { checkLateJobs, LATE_MS, type Shortage } from './late-jobs.ts'
 import { checkOutcomes, type DeadLetter } from './outcome-checks.ts'
+import { checkAttempts, checkLag } from './queue-run.ts'
 
 const PLACE = { topic: 'jobs', partition: 0 }
 const USED_UP: DeadLetter = { atMs: 20_000, deliveryCount: 2, cause: 'exhausted' }

@@ -10,11 +10,9 @@ import { clusterFaults } from '../faults/cluster-faults.ts'
 import { FaultSchedule } from '../faults/fault-schedule.ts'
 import { paceOf } from '../pace.ts'
 import type { Trial } from '../search/trial.ts'
-import { isAt, nameOf } from '../workloads/workload.ts'
-import { checkAttempts } from './attempt-checks.ts'
-import { type Job, JobHistory } from './job-history.ts'
+import { isAt, nameOf, type Place } from '../workloads/workload.ts'
+import { type Attempt, type Job, JobHistory, jobName, seconds } from './job-history.ts'
 import { JobSource } from './job-source.ts'
-import { checkLag, checkLibraryLag } from './lag-checks.ts'
 import { checkLateJobs } from './late-jobs.ts'
 import { checkOutcomes } from './outcome-checks.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
@@ -33,6 +31,9 @@ const CALM_MS = 12_000
 const WAIT_MS_MAX = 60_000
 /** Beyond the end of a dead worker's session and locks. */
 const STALL_MARGIN_MS = 4_000
+
+/** Wall clocks count whole milliseconds. */
+const CLOCK_RESOLUTION_MS = 1
 
 export async function runQueue(trial: Trial): Promise<string[]> {
   const anomalies: string[] = []
@@ -208,4 +209,69 @@ class QueueRun {
   get #nowMs(): number {
     return this.#context.cluster.time.monotonicMs()
   }
+}
+
+/** Checks when handlers were called: never early, never for an aborted job, and never again without a reason. Pure. */
+export function checkAttempts(history: JobHistory): string[] {
+  return history.jobs.flatMap((job) => {
+    const repeats = job.attempts
+      .slice(1)
+      .map((next, i) => checkRepeat(history, { job, before: job.attempts[i]!, next }))
+    return [checkFirst(job), ...repeats].filter((anomaly) => anomaly !== null)
+  })
+}
+
+function checkFirst(job: Job): string | null {
+  const [first] = job.attempts
+  if (first === undefined) return null
+  if (job.isAborted) return `aborted job: ${jobName(job)} reached ${first.worker}, although its transaction has aborted`
+  if (first.startMs >= job.dueMs - CLOCK_RESOLUTION_MS) return null
+  return `early: ${jobName(job)} is due at ${seconds(job.dueMs)}, and started at ${seconds(first.startMs)}`
+}
+
+function checkRepeat(
+  history: JobHistory,
+  { job, before, next }: { readonly job: Job; readonly before: Attempt; readonly next: Attempt },
+): string | null {
+  // A record whose lock is lost can wait in its worker's buffer, and start after a later delivery.
+  if (history.isDisturbed(next.heldSinceMs, next.startMs)) return null
+  const again = `started again on ${next.worker} at ${seconds(next.startMs)}`
+  if (next.startMs < before.endMs) {
+    if (history.isDisturbed(before.heldSinceMs, next.startMs)) return null
+    return `twice at once: ${jobName(job)} runs on ${before.worker} since ${seconds(before.startMs)}, and ${again}`
+  }
+  const isFinished = before.outcome === 'accepted' || before.outcome === 'rejected'
+  if (!isFinished || history.mayBeUnacknowledged(before)) return null
+  return `redelivered: ${jobName(job)} was ${before.outcome} by ${before.worker} at ${seconds(before.endMs)}, and ${again}`
+}
+
+interface Lag extends Place {
+  /** Undefined if the broker does not report it. */
+  readonly lag: number | undefined
+}
+
+/**
+ * Compares a group's lag with the jobs that are left. When the queue is drained, only jobs that are due after the run may count. Pure.
+ * `jobs` are those that the log has, or may have. Returns the anomaly for a partition that should be drained.
+ */
+export function checkLag(jobs: readonly Job[], { lag, ...place }: Lag): string | null {
+  const far = jobs.filter((job) => job.isFar && isAt(place)(job))
+  const least = far.filter(({ stored }) => stored !== null).length
+  if (lag === undefined) return `stalled: the group has no offset in ${nameOf(place)}`
+  if (lag < least) return `wrong lag: ${nameOf(place)} has a lag of ${lag}, but ${least} jobs are not due yet`
+  if (lag <= far.length) return null
+  const unseen = jobs.filter(
+    (job) => isAt(place)(job) && job.stored !== null && !job.isFar && job.attempts.length === 0,
+  )
+  return `stalled: ${nameOf(place)} has a lag of ${lag}. ${far.length} jobs are not due yet, and ${unseen.length} due ones have reached no handler`
+}
+
+/** The lag that applications and `ottla group describe` see must be the broker's. */
+function checkLibraryLag(lags: ReadonlyMap<string, number>, listed: readonly (Place & { lag: number })[]): string[] {
+  return listed
+    .filter((row) => row.lag !== (lags.get(nameOf(row)) ?? row.lag))
+    .map(
+      (row) =>
+        `wrong library lag: ${nameOf(row)} has ${lags.get(nameOf(row))} unfinished jobs, but a lag of ${row.lag}`,
+    )
 }

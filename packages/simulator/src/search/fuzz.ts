@@ -2,12 +2,16 @@
 import { appendFileSync, readFileSync } from 'node:fs'
 import { regressions } from '@ottla/base/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
-import { isTestFile, kindOf, type Result, replayCommand } from './case.ts'
+import { type Case, isTestFile, kindOf, type Result, replayCommand } from './case.ts'
 import { Coverage } from './coverage.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { type SearchOptions, search } from './search.ts'
-import { shrink } from './shrink.ts'
 import type { Worker } from './worker.ts'
+
+/** The runs that one failure may cost. */
+export const SHRINK_RUNS_MAX = 40
+const FAULTS_MS_MIN = 250
+const SHORTER = [1 / 2, 3 / 4]
 
 export interface FuzzOptions extends Omit<SearchOptions, 'coverage' | 'onFailure'> {
   readonly isFirst: boolean
@@ -82,4 +86,34 @@ function* summaryOf(coverage: Coverage, { focuses, showsCoverage }: FuzzOptions)
   const shown = showsCoverage ? neverMet : neverMet.slice(0, PAIRS_MAX)
   yield `Pairs of states: ${met} met, ${neverMet.length} never${shown.length < neverMet.length ? ' (--coverage prints all)' : ''}`
   for (const pair of shown) yield `  ${pair}`
+}
+
+/**
+ * Makes a failing case smaller while it fails with the same kind of anomaly: it shortens the time with faults, and switches off features and
+ * single faults, by delta debugging (Zeller and Hildebrandt, 2002). The result is small, but not minimal.
+ */
+export async function shrink(failed: Result, run: (one: Case) => Promise<Result>): Promise<Result> {
+  let smallest = failed
+  let runs = 0
+  const stillFails = async (change: Partial<Case>): Promise<boolean> => {
+    if (++runs > SHRINK_RUNS_MAX) return false
+    const result = await run({ ...smallest.case, ...change })
+    if (kindOf(result) !== kindOf(failed)) return false
+    smallest = result
+    return true
+  }
+  for (const factor of SHORTER) {
+    const shorter = (): number => Math.round((smallest.case.faultsMs ?? 0) * factor)
+    while (shorter() >= FAULTS_MS_MIN && (await stillFails({ faultsMs: shorter() }))) {
+      // Each success shortens the case.
+    }
+  }
+  for (let size = Math.ceil(smallest.features.length / 4); size >= 1; size = Math.floor(size / 2)) {
+    const candidates = smallest.features.toReversed()
+    for (let index = 0; index < candidates.length; index += size) {
+      const chunk = candidates.slice(index, index + size).filter((feature) => smallest.features.includes(feature))
+      if (chunk.length > 0) await stillFails({ without: [...(smallest.case.without ?? []), ...chunk] })
+    }
+  }
+  return smallest
 }

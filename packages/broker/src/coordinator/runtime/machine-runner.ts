@@ -20,7 +20,6 @@
  * - Transactions: the records are refused, and so is every answer that would have to wait. The producer hears at once why it
  *   cannot go on, and not after its own time limit that nobody has answered.
  */
-
 import { assert } from '@ottla/base/assert.ts'
 import { deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
@@ -33,7 +32,6 @@ import type { ImageChange } from '../../metadata/image/topic-changes.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { WithProbes } from '../../probes/probes.ts'
-import { isLoss, mappedWriteError } from './append-errors.ts'
 import { CommittedAnswers } from './committed-answers.ts'
 import { Deadlines } from './deadlines.ts'
 import { ParkedAnswers, rejectAnswers } from './parked-answers.ts'
@@ -381,4 +379,31 @@ function refusalOf({ refused, answers }: Step, error: ErrorName): Step {
   if (refused !== null) return refused(error)
   for (const { ticket } of answers) ticket.reject(new ProtocolError(error))
   return step()
+}
+
+/** The error that a client of a coordinator gets when its partition refuses records. */
+export function mappedWriteError(error: ErrorName): ErrorName {
+  switch (error) {
+    case 'UNKNOWN_TOPIC_OR_PARTITION':
+    case 'NOT_ENOUGH_REPLICAS':
+    case 'NOT_ENOUGH_REPLICAS_AFTER_APPEND':
+    case 'REQUEST_TIMED_OUT':
+      return 'COORDINATOR_NOT_AVAILABLE'
+    case 'NOT_LEADER_OR_FOLLOWER':
+    case 'KAFKA_STORAGE_ERROR':
+      return 'NOT_COORDINATOR'
+    // The transaction that the records belong to has ended, or its producer was replaced.
+    case 'INVALID_TXN_STATE':
+    case 'INVALID_PRODUCER_EPOCH':
+      return error
+    default:
+      // The coordinator made these records itself. The client cannot do anything about the error and should not try
+      // again.
+      return 'UNKNOWN_SERVER_ERROR'
+  }
+}
+
+/** Whether the partition refuses all further records of this tenure. */
+export function isLoss(error: ErrorName): boolean {
+  return mappedWriteError(error) === 'NOT_COORDINATOR'
 }

@@ -6,7 +6,7 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import { shortened } from '@ottla/base/printable.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { ACL_OPERATIONS, ACL_PERMISSIONS } from '@ottla/protocol/acls.ts'
-import type { ClientIdentity } from '../request/request-context.ts'
+import type { ClientIdentity } from '../request/client-identity.ts'
 import { LimitedLines } from './limited-lines.ts'
 import { fieldsOf } from './refusal-log.ts'
 

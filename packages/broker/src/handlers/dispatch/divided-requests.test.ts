@@ -12,7 +12,7 @@ import { largeRequests } from '../../testing/large-requests.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
-import { ClientIdentity } from '../request/request-context.ts'
+import { ClientIdentity } from '../request/client-identity.ts'
 import type { ServedApi } from '../request/served-api.ts'
 import { RequestDispatcher } from './dispatcher.ts'
 

@@ -14,8 +14,8 @@ import { elementsMax } from '@ottla/protocol/bytes.ts'
 import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { isPresent } from '@ottla/protocol/types.ts'
+import type { ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { ClientIdentity, ClientRequestContext } from '../request/request-context.ts'
 import type { ServedApi } from '../request/served-api.ts'
 
 /** About how many things a handler gets at once. It needs up to 20 µs for each. */

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { allowAll } from '../../security/authorizer.ts'
-import { ClientIdentity } from '../request/request-context.ts'
+import { ClientIdentity } from '../request/client-identity.ts'
 import { LINES_MAX } from './limited-lines.ts'
 import { RefusalLog, refusalsIn } from './refusal-log.ts'
 

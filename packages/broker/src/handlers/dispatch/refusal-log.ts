@@ -6,7 +6,7 @@ import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
 import { shortened } from '@ottla/base/printable.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { ANONYMOUS, type ClientIdentity } from '../request/request-context.ts'
+import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
 import { LimitedLines } from './limited-lines.ts'
 
 /** A client may ask for thousands of topics. So the search ends after this many errors, or after this many parts of the reply. */

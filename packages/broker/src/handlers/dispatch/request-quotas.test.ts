@@ -5,7 +5,7 @@ import type { QuotaName } from '@ottla/protocol/quotas.ts'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import type { AccessRules } from '../../security/authorizer.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'
-import { ClientIdentity } from '../request/request-context.ts'
+import { ClientIdentity } from '../request/client-identity.ts'
 import { RequestQuotas } from './request-quotas.ts'
 
 const APIS = await loadedApis()

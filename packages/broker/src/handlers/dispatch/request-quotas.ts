@@ -8,7 +8,7 @@
 import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
 import { type ClientQuotas, type QuotaClient, userOf } from '../../quotas/client-quotas.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
-import type { ClientIdentity } from '../request/request-context.ts'
+import type { ClientIdentity } from '../request/client-identity.ts'
 import type { ServedApi } from '../request/served-api.ts'
 
 export interface ArrivedRequest {

@@ -8,6 +8,7 @@ import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records/batch.ts'
 import { EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
 import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
+import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
@@ -16,12 +17,11 @@ import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { findPartition, readError } from '../partitions/partition-errors.ts'
+import { isOnline } from '../partitions/topic-partitions.ts'
 import { missingTopic, resolveTopic } from '../partitions/topics.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/context.ts'
 import { failedResult, isUrgent, type PartitionResponse, type PartitionResult } from './fetch-results.ts'
-import { nearerReplica } from './nearest-replica.ts'
-import { divergence, isOutOfRange } from './reader-history.ts'
 import type { SendingThrottle } from './sending-throttle.ts'
 
 /** From this version on topics are named by id. */
@@ -404,4 +404,45 @@ function isServedWithoutSession(partition: Partition, asked: FetchPartition): bo
   const isCommitted =
     leaderRole?.isAbandoned === true ? asked.fetchOffset < highWatermark : asked.fetchOffset <= highWatermark
   return isCommitted && !isOutOfRange(partition, asked) && !divergence(partition, asked)
+}
+
+interface RackClient {
+  readonly image: MetadataImage
+  readonly listener: string
+  readonly rack: string
+  readonly fetchOffset: number
+}
+
+/**
+ * Which replica a consumer should read from (KIP-392), as Kafka's RackAwareReplicaSelector chooses: one of the consumer's
+ * own rack, if the leader is not in it.
+ * Null if the consumer should stay with this broker.
+ */
+function nearerReplica(
+  partition: Pick<Partition, 'image' | 'leaderRole'>,
+  { image, listener, rack, fetchOffset }: RackClient,
+): number | null {
+  const rackOf = (id: number): string | null => image.brokers.get(id)?.rack ?? null
+  if (rackOf(partition.image.leader) === rack) return null
+  const holders = partition.leaderRole?.followersWith(fetchOffset) ?? []
+  return holders.find((id) => rackOf(id) === rack && isOnline(image, id, listener)) ?? null
+}
+
+/** An epoch that the log does not know is out of range too, because the point of divergence cannot be found. */
+function isOutOfRange(partition: Partition, asked: FetchPartition): boolean {
+  const { lastFetchedEpoch, fetchOffset } = asked
+  if (fetchOffset < partition.logStartOffset || fetchOffset > partition.logEndOffset) return true
+  return lastFetchedEpoch >= 0 && endOfEpoch(partition, lastFetchedEpoch) === null
+}
+
+function endOfEpoch(partition: Partition, epoch: number): { epoch: number; endOffset: number } | null {
+  return partition.log.leaderEpochs.endOffsetFor(epoch, partition.logEndOffset)
+}
+
+/** If the reader's history differs from the log, the last epoch and offset that they share (KIP-320). */
+function divergence(partition: Partition, asked: FetchPartition): { epoch: number; endOffset: number } | null {
+  if (asked.lastFetchedEpoch < 0) return null
+  const end = endOfEpoch(partition, asked.lastFetchedEpoch)
+  if (end === null || (end.epoch === asked.lastFetchedEpoch && end.endOffset >= asked.fetchOffset)) return null
+  return end
 }

@@ -6,8 +6,8 @@ import type { AlterToken } from '../../metadata/commands/controller-client.ts'
 import type { MetadataImage, TokenImage } from '../../metadata/image/metadata-image.ts'
 import { tokenHmac, tokenSecretKey } from '../../security/sasl/token-logins.ts'
 import type { BrokerParts } from './broker-parts.ts'
+import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './context.ts'
-import { ANONYMOUS } from './request-context.ts'
 
 /** These are answered by the broker that gets the request, with other times than those of the controller. */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(

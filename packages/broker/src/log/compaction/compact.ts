@@ -15,11 +15,15 @@ import type { BlockingDisk } from '@ottla/base/disk/disk.ts'
 import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads/threads.ts'
 import {
   batchAttributes,
+  batchBaseOffset,
   batchLastOffset,
   batchProducerEpoch,
   batchProducerId,
+  batchRecordCount,
   isControl,
 } from '@ottla/protocol/records/batch.ts'
+import { Scratch } from '@ottla/protocol/records/compression.ts'
+import { RecordCursor, RecordFormatError } from '@ottla/protocol/records/record-cursor.ts'
 import {
   fileName,
   LOG_SUFFIX,
@@ -28,6 +32,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import { RELATIVE_OFFSET_MAX } from '../segment/index-entries.ts'
 import { type AbortedTransaction, parseAbortedTransactions } from '../segment/transaction-index.ts'
 import { BatchReader } from './batch-reader.ts'
 import { CleanedFiles } from './cleaned-files.ts'
@@ -39,11 +44,9 @@ import type {
   CompactionStats,
   SourceSegment,
 } from './compaction-job.ts'
-import { DirtyKeys, haveKeysToKeep } from './dirty-keys.ts'
 import { OffsetMap } from './offset-map.ts'
 import { RemovedDeletions } from './removed-deletions.ts'
-import { type BatchFate, BatchRetention } from './retained-batch.ts'
-import { groupSegments, type SizedSegment } from './segment-groups.ts'
+import { type BatchFate, BatchRetention, recordsOf } from './retained-batch.ts'
 
 type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
 
@@ -253,4 +256,83 @@ class Transactions {
   constructor(aborted: readonly AbortedTransaction[]) {
     this.seen = new CleanedTransactions(aborted, (transaction) => this.onKeptAbort(transaction))
   }
+}
+
+/** Whether the keys of the batch count. Those of markers and of aborted transactions do not. */
+function haveKeysToKeep(batch: Buffer, transactions: CleanedTransactions): boolean {
+  if (!isControl(batchAttributes(batch, 0))) return !transactions.onBatchRead(batch)
+  transactions.onControlBatchRead(batch)
+  return false
+}
+
+/** Puts the keys of the dirty section into the offset map, and knows the last offset for which the map had room. */
+class DirtyKeys {
+  readonly #map: OffsetMap
+  readonly #options: { readonly firstOffset: number; readonly decompressedBytesMax: number }
+  readonly #scratch = new Scratch()
+  /** All keys up to this offset are in the map. */
+  lastMappedOffset: number
+
+  constructor(map: OffsetMap, options: { readonly firstOffset: number; readonly decompressedBytesMax: number }) {
+    this.#map = map
+    this.#options = options
+    this.lastMappedOffset = options.firstOffset - 1
+  }
+
+  /** Returns false if the map was full at the record behind `lastMappedOffset`. */
+  add(batch: Buffer): boolean {
+    const { firstOffset, decompressedBytesMax } = this.#options
+    const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
+    const cursor = new RecordCursor(section, 0, section.length)
+    const baseOffset = batchBaseOffset(batch, 0)
+    // All records before the batch are in the map.
+    this.lastMappedOffset = Math.max(this.lastMappedOffset, baseOffset - 1)
+    for (let index = 0; index < batchRecordCount(batch, 0); index++) {
+      if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
+      const offset = baseOffset + cursor.offsetDelta
+      const key = cursor.key()
+      if (key !== null && offset >= firstOffset && !this.#map.put(key, offset)) return false
+      this.lastMappedOffset = Math.max(this.lastMappedOffset, offset)
+    }
+    return true
+  }
+}
+
+interface SizedSegment extends SourceSegment {
+  readonly offsetIndexBytes: number
+  readonly timeIndexBytes: number
+}
+
+interface GroupLimits {
+  readonly segmentBytes: number
+  readonly segmentIndexBytes: number
+  /** Where the last segment ends. */
+  readonly endOffset: number
+}
+
+/** Decides which neighbouring segments become one cleaned segment: as many as fit, so that a log has few small segments. */
+function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
+  const groups: SizedSegment[][] = []
+  let sums = { bytes: 0, offsetIndexBytes: 0, timeIndexBytes: 0 }
+  for (const [index, segment] of segments.entries()) {
+    const lastOffset = (segments[index + 1]?.baseOffset ?? limits.endOffset) - 1
+    const group = groups.at(-1)
+    const joined = {
+      bytes: sums.bytes + segment.bytes,
+      offsetIndexBytes: sums.offsetIndexBytes + segment.offsetIndexBytes,
+      timeIndexBytes: sums.timeIndexBytes + segment.timeIndexBytes,
+    }
+    const fits =
+      joined.bytes <= limits.segmentBytes &&
+      joined.offsetIndexBytes <= limits.segmentIndexBytes &&
+      joined.timeIndexBytes <= limits.segmentIndexBytes
+    if (group !== undefined && fits && lastOffset - group[0]!.baseOffset <= RELATIVE_OFFSET_MAX) {
+      group.push(segment)
+      sums = joined
+    } else {
+      groups.push([segment])
+      sums = { ...segment }
+    }
+  }
+  return groups
 }

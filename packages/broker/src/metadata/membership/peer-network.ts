@@ -6,6 +6,8 @@
  * of the cluster (`commands/introduction.ts`). So each new connection to such a broker begins with this proof. A listener without
  * SASL of a broker that does not control access gets none, because earlier versions would not understand it.
  */
+
+import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import {
   type Connection,
@@ -18,9 +20,14 @@ import {
 import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
 import type { Random } from '@ottla/base/random.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
+import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
+import { decodeResponse, encodeRequest } from '@ottla/protocol/frame.ts'
+import { ScramClient, ScramError } from '@ottla/protocol/sasl/scram.ts'
 import type { BrokerLogin } from '../../config.ts'
 import { introduction } from '../commands/introduction.ts'
 import {
@@ -29,11 +36,15 @@ import {
   controlsAccess,
   type MetadataImage,
 } from '../image/metadata-image.ts'
-import { OpeningRequests } from './opening-requests.ts'
-import { LoginRefused, logIn } from './peer-login.ts'
 
 /** After a refused login, in ms. */
 export const LOGIN_AGAIN_MS = 1_000
+
+const NONCE_BYTES = 18
+
+const SIZE_BYTES = 4
+/** Replies have a few short texts. */
+const REPLY_BYTES_MAX = 4096
 
 export interface PeerNetworkOptions {
   readonly network: Network
@@ -144,4 +155,110 @@ async function introduce(requests: OpeningRequests, proof: Buffer): Promise<void
   const request = { requestData: nothing, requestPrincipal: proof, clientHostAddress: nothing }
   const { errorCode } = await requests.ask(Envelope, 0, request)
   if (errorCode !== 0) throw requests.refusal(errorName(errorCode))
+}
+
+/** The other broker does not accept the user, so another attempt fails in the same way until somebody changes that. */
+class LoginRefused extends NetworkError {}
+
+/**
+ * Logs in on a SASL listener of another broker.
+ * Rejects with LoginRefused, or with NetworkError if there is no answer.
+ */
+async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Random): Promise<void> {
+  const { mechanism, username, password } = login
+  const refused = (why: string): LoginRefused => {
+    const { message, code } = requests.refusal(why)
+    return new LoginRefused(message, code)
+  }
+  const { errorCode, mechanisms } = await requests.ask(SaslHandshake, 1, { mechanism })
+  if (errorCode !== 0) {
+    const accepted = mechanisms.length === 0 ? errorName(errorCode) : `it accepts ${mechanisms.join(', ')}`
+    throw refused(`it has no login with ${mechanism}, ${accepted}`)
+  }
+  const ask = async (text: string): Promise<string> => {
+    const answer = await requests.ask(SaslAuthenticate, 1, { authBytes: Buffer.from(text) })
+    if (answer.errorCode === 0) return answer.authBytes.toString()
+    throw refused(`the login of "${username}" has failed: ${answer.errorMessage ?? errorName(answer.errorCode)}`)
+  }
+  if (mechanism === 'PLAIN') {
+    await ask(`\0${username}\0${password}`)
+    return
+  }
+  const scram = new ScramClient(mechanism, {
+    username,
+    password,
+    nonce: random.bytes(NONCE_BYTES).toString('base64url'),
+  })
+  try {
+    scram.verify(await ask(scram.final(await ask(scram.first()))))
+  } catch (error) {
+    if (!(error instanceof ScramError)) throw error
+    throw refused(error.message)
+  }
+}
+
+interface OpeningRequestsOptions extends Pick<ConnectOptions, 'host' | 'port' | 'timeoutMs' | 'signal'> {
+  readonly clientId: string
+  readonly timers: Timers
+}
+
+/**
+ * The requests with which a broker begins a connection to another one, before the part that wanted the connection gets it. One
+ * at a time, with one time limit for all. They need no agreement on versions: their caller knows what the other broker serves.
+ */
+class OpeningRequests implements Disposable {
+  readonly #connection: Connection
+  readonly #options: OpeningRequestsOptions
+  readonly #timer: Timer
+  readonly #abort = (): void => this.#fail('the connection is not needed any more')
+  #received = Buffer.alloc(0)
+  #reply: Deferred<Buffer> | null = null
+  #failure: NetworkError | null = null
+
+  constructor(connection: Connection, options: OpeningRequestsOptions) {
+    this.#connection = connection
+    this.#options = options
+    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('no answer'))
+    options.signal?.addEventListener('abort', this.#abort, { once: true })
+    connection.handlers = {
+      onData: (bytes) => this.#take(bytes),
+      onClose: () => this.#fail('it closed the connection'),
+    }
+  }
+
+  /** The error for the caller of `connect`. */
+  refusal(reason: string): NetworkError {
+    const { host, port } = this.#options
+    return new NetworkError(`Broker ${host}:${port} did not accept this broker: ${reason}`, 'EACCES')
+  }
+
+  /** Rejects with NetworkError. */
+  async ask<A extends AnyApi>(api: A, version: number, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
+    if (this.#failure !== null) throw this.#failure
+    this.#reply = deferred()
+    const header = { correlationId: 0, clientId: this.#options.clientId }
+    this.#connection.write(encodeRequest(api, version, header, request))
+    return decodeResponse(api, version, await this.#reply.promise)
+  }
+
+  /** The connection stays open, and its new owner sets the handlers. */
+  [Symbol.dispose](): void {
+    this.#timer.cancel()
+    this.#options.signal?.removeEventListener('abort', this.#abort)
+  }
+
+  #take(bytes: Buffer): void {
+    this.#received = Buffer.concat([this.#received, bytes])
+    if (this.#received.length < SIZE_BYTES) return
+    const end = SIZE_BYTES + this.#received.readUInt32BE(0)
+    if (end > REPLY_BYTES_MAX || this.#received.length > REPLY_BYTES_MAX) return this.#fail('its answer is too long')
+    if (this.#received.length < end) return
+    this.#reply?.resolve(this.#received.subarray(SIZE_BYTES, end))
+    this.#received = Buffer.alloc(0)
+  }
+
+  #fail(reason: string): void {
+    this.#failure ??= this.refusal(reason)
+    this.#reply?.reject(this.#failure)
+  }
 }

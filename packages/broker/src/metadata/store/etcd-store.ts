@@ -11,7 +11,7 @@
  *   an answer its outcome is `unknown`.
  * - Reads are linearizable. All pages of a read have the revision of the first page.
  * - A watch continues after the last revision that it showed, at any member. The store also asks for the newest revision
- *   regularly, to find a watch that is silent (`etcd/watch-guard.ts`). If the history was compacted at exactly the last
+ *   regularly, to find a watch that is silent (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last
  *   revision, the watch reads everything again: etcd drops the removals of that revision.
  * - The store refuses an etcd whose revision went back (`etcd/revisions.ts`), and logs etcd's alarms (`etcd/refusals.ts`).
  */

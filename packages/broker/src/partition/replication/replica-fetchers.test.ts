@@ -14,7 +14,13 @@ import { brokerConfig } from '../../testing/memory-broker.ts'
 import { LIVE_SESSION } from '../../testing/no-cluster.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
-import { ReplicaFetchers } from './replica-fetchers.ts'
+import {
+  type FollowedLeader,
+  LOOKS_PER_SESSION,
+  ReplicaFetchers,
+  type SilenceChange,
+  SilentLeaderWatch,
+} from './replica-fetchers.ts'
 
 /** In one second the way carries so many bytes, and all small answers. */
 const BYTES_PER_SECOND = 10_000
@@ -131,4 +137,48 @@ test('a leader is not silent while a long response arrives', async () => {
   w.state.records = records
   await w.time.run(25_000)
   assert.deepEqual([w.told, w.partition.logEndOffset], [[], 1])
+})
+
+const NOTHING: SilenceChange = { silent: [], stuck: [], heard: [] }
+const leader = (answers: number, count = 1): ReadonlyMap<number, FollowedLeader> => new Map([[1, { answers, count }]])
+
+function looks(watch: SilentLeaderWatch, count: number, answers = 0): SilenceChange[] {
+  return Array.from({ length: count }, () => watch.look(leader(answers)))
+}
+
+test('a leader is silent before a session has passed without an answer, and for as long as there is none', () => {
+  const watch = new SilentLeaderWatch()
+  const all = looks(watch, LOOKS_PER_SESSION + 2)
+  assert.deepEqual(all.slice(0, 8), Array(8).fill(NOTHING))
+  assert.deepEqual(
+    all.slice(8).map(({ silent }) => silent),
+    Array(3).fill([1]),
+  )
+})
+
+test('each connection to a silent leader gets as much time for an answer as the first had', () => {
+  const all = looks(new SilentLeaderWatch(), 30)
+  assert.deepEqual(
+    all.flatMap(({ stuck }, at) => (stuck.length > 0 ? [at] : [])),
+    [8, 16, 24],
+  )
+})
+
+test('each answer restarts the count, and is reported if the leader was silent', () => {
+  const watch = new SilentLeaderWatch()
+  looks(watch, 8)
+  assert.deepEqual(watch.look(leader(1)), NOTHING)
+  looks(watch, 8, 1)
+  assert.deepEqual(watch.look(leader(2)), { ...NOTHING, heard: [1] })
+  assert.deepEqual(watch.look(leader(2)), NOTHING)
+})
+
+test('a leader without followed partitions is not silent, and a silent one is reported as heard when it is no longer followed', () => {
+  const watch = new SilentLeaderWatch()
+  for (let i = 0; i < 20; i++) assert.deepEqual(watch.look(leader(0, 0)), NOTHING)
+  looks(watch, 9)
+  assert.deepEqual(watch.look(leader(0, 0)), { ...NOTHING, heard: [1] })
+  looks(watch, 9)
+  assert.deepEqual(watch.look(new Map()), { ...NOTHING, heard: [1] })
+  assert.deepEqual(watch.look(new Map()), NOTHING)
 })

@@ -5,6 +5,8 @@
  * A partition that is revoked waits until the program has processed its current record or batch, so that the next member
  * begins after it. Heartbeats continue meanwhile. If the program is too slow with a record or batch, the member leaves.
  */
+
+import { CallScope } from '@ottla/base/call-scope.ts'
 import { randomUuid } from '@ottla/base/random.ts'
 import { pause } from '@ottla/base/time/repeat.ts'
 import { ProtocolError } from '@ottla/protocol/errors.ts'
@@ -26,10 +28,8 @@ import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
-import type { SendOffsets } from './pending-commit.ts'
-import { type CommitKind, PendingCommit } from './pending-commit.ts'
+import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
-import { RebalanceCallbacks } from './rebalance-callbacks.ts'
 import { lostError, TransactionOffsets } from './transaction-offsets.ts'
 
 const SESSION_TIMEOUT_MS = 45_000
@@ -367,4 +367,41 @@ export class GroupMember implements CallHost {
 
 function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error))
+}
+
+type Callback = (partitions: readonly GroupPartition[]) => void | Promise<void>
+
+/**
+ * Calls the program's `onAssigned`, `onRevoked` and `onLost`: one after another, in the order of the
+ * events. An error in a callback ends the consumer, because the program may not know any more which partitions it has.
+ */
+class RebalanceCallbacks {
+  readonly #onError: (error: Error) => void
+  readonly #scope = new CallScope()
+  #last: Promise<void> = Promise.resolve()
+
+  constructor(onError: (error: Error) => void) {
+    this.#onError = onError
+  }
+
+  /** Whether the caller runs within one of the callbacks. */
+  get isInside(): boolean {
+    return this.#scope.isInside
+  }
+
+  /**
+   * Resolves when the callback has ended. `partitions` is called when the callback's turn comes. If it returns none,
+   * the callback is left out.
+   */
+  async call(callback: Callback | undefined, partitions: () => readonly GroupPartition[]): Promise<void> {
+    if (callback === undefined) return
+    this.#last = this.#last.then(async () => {
+      const rows = partitions().map(({ topic, partition }) => ({ topic, partition }))
+      if (rows.length > 0) await this.#scope.run(async () => await callback(rows))
+    })
+    this.#last = this.#last.catch((error: unknown) => {
+      this.#onError(error instanceof Error ? error : new Error(String(error)))
+    })
+    await this.#last
+  }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time/iso-time.ts'
 import { ByteReader } from '../byte-reader.ts'
 import type { RegisteredSchema } from '../registered-schema.ts'
-import { snapshot } from '../snapshot.ts'
+import { snapshot } from '../registry-format.ts'
 import { JsonKind } from './json-kind.ts'
 
 function moved(schema: object | boolean, value: unknown): unknown {

@@ -7,9 +7,10 @@ import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { FIRST_EPOCH } from '../group.ts'
 import { type GroupRecord, type GroupRecordValue, groupTombstone } from '../group-records.ts'
 import { assignmentOf, metadataOf, NOT_ASSIGNED, newMember, type StreamsMember } from './streams-member.ts'
-import { TaskHolders } from './task-holders.ts'
-import { eachTask, NO_TASKS, type Tasks, tasksFromList } from './tasks.ts'
+import { eachTask, NO_TASKS, TASK_ROLES, type TaskRole, type Tasks, tasksFromList } from './tasks.ts'
 import { requiredTopics, type Topology } from './topology.ts'
+
+const NOBODY: readonly TaskHolder[] = []
 
 /** Called when the topology needs a topic, and when it needs it no more. */
 export type TopicsListener = (topic: string, isNeeded: boolean) => void
@@ -168,4 +169,42 @@ export function memberTombstones(key: { readonly groupId: string; readonly membe
     groupTombstone('streamsGroupTargetAssignmentMember', key),
     groupTombstone('streamsGroupMemberMetadata', key),
   ]
+}
+
+interface TaskHolder {
+  readonly memberId: string
+  readonly role: TaskRole
+}
+
+/** Which members have each task of a group, in which role. A member has a task until it has reported that it has given it up. */
+class TaskHolders {
+  readonly #holders = new Map<string, Map<number, readonly TaskHolder[]>>()
+
+  of(subtopologyId: string, partition: number): readonly TaskHolder[] {
+    return this.#holders.get(subtopologyId)?.get(partition) ?? NOBODY
+  }
+
+  take(memberId: string, tasks: Tasks): void {
+    this.#change(tasks, (holders, role) => [...holders, { memberId, role }])
+  }
+
+  release(memberId: string, tasks: Tasks): void {
+    this.#change(tasks, (holders, role) => {
+      const at = holders.findIndex((holder) => holder.memberId === memberId && holder.role === role)
+      return at === -1 ? holders : holders.toSpliced(at, 1)
+    })
+  }
+
+  #change(tasks: Tasks, change: (holders: readonly TaskHolder[], role: TaskRole) => readonly TaskHolder[]): void {
+    for (const role of TASK_ROLES) {
+      for (const [subtopologyId, partition] of eachTask(tasks[role])) {
+        const ofSubtopology = this.#holders.get(subtopologyId) ?? new Map<number, readonly TaskHolder[]>()
+        const holders = change(ofSubtopology.get(partition) ?? NOBODY, role)
+        if (holders.length === 0) ofSubtopology.delete(partition)
+        else ofSubtopology.set(partition, holders)
+        if (ofSubtopology.size === 0) this.#holders.delete(subtopologyId)
+        else this.#holders.set(subtopologyId, ofSubtopology)
+      }
+    }
+  }
 }

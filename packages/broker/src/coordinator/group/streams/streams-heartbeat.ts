@@ -4,15 +4,17 @@
  */
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { answer, refusedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
+import { assignTasks } from '../assignors/sticky-tasks.ts'
 import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'
 import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
-import type { Caller } from '../group.ts'
+import type { Caller, GroupEnvironment } from '../group.ts'
 import { checkCapacity, checkEpoch, instanceInUse, knownMember, knownStaticMember } from '../member-checks.ts'
 import { type ConfiguredTopology, configuredOf } from './configured-topology.ts'
 import { leaveByHeartbeat } from './leave-streams-group.ts'
 import { reconcileTasks } from './reconcile-tasks.ts'
 import { rebalanceTimer, type StreamsContext, sessionTimer, settingsOf } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
+import type { AssignmentConfigs } from './streams-group-state.ts'
 import { isLeaving, ownedTasks, type StreamsHeartbeatCall, type StreamsRequest } from './streams-heartbeat-request.ts'
 import {
   isSameAssignment,
@@ -23,9 +25,8 @@ import {
   sortedTags,
 } from './streams-member.ts'
 import { type Heard, replyTo } from './streams-reply.ts'
-import { assignmentConfigs, updateTarget } from './streams-target.ts'
 import { forgetOthers, NO_OFFSETS, updatedOffsets } from './task-offsets.ts'
-import { eachTask, TASK_ROLES, type Tasks } from './tasks.ts'
+import { areSameTasks, eachTask, NO_TASKS, TASK_ROLES, type Tasks } from './tasks.ts'
 import { isSameTopology, type Topology, topologyOf } from './topology.ts'
 
 /** Throws ProtocolError before anything has changed. */
@@ -216,4 +217,35 @@ function obsoleteTimers({ groupId, state }: StreamsContext, { told, request }: H
     ...(isReplaced ? allTimerKeys(groupId, holder.memberId) : []),
     ...(member !== told && member.state !== 'unrevoked' ? [timerKey(groupId, member.memberId, 'rebalance')] : []),
   ]
+}
+
+/** The settings that change a target assignment, as the log has them. */
+function assignmentConfigs(settings: ReturnType<GroupEnvironment['settings']>['streams']): AssignmentConfigs {
+  const { standbyReplicas, rackAwareTags } = settings
+  return [
+    { key: 'num.standby.replicas', value: String(standbyReplicas) },
+    ...(rackAwareTags.length === 0 ? [] : [{ key: 'rack.aware.assignment.tags', value: rackAwareTags.join(',') }]),
+  ]
+}
+
+/**
+ * Computes the target assignment of a streams group.
+ * Writes only the changed targets, and the epoch last. So a target is complete if its epoch is in the log.
+ */
+function updateTarget(context: StreamsContext, draft: StreamsGroupDraft, configured: ConfiguredTopology): void {
+  const { taskOffsets } = context.soft
+  const members = new Map(
+    Array.from(draft.members(), ({ memberId, processId, assigned: { active, standby } }) => {
+      const { offsets: stateOffsets } = taskOffsets.get(memberId) ?? NO_OFFSETS
+      return [memberId, { processId, active, standby, stateOffsets }] as const
+    }),
+  )
+  const subtopologies = configured.problem === null ? configured.subtopologies : new Map()
+  const { standbyReplicas } = settingsOf(context)
+  for (const [memberId, { active, standby }] of assignTasks({ members, subtopologies, standbyReplicas })) {
+    const target = { active, standby, warmup: NO_TASKS.warmup }
+    const isKnown = context.state.targets.has(memberId)
+    if (!isKnown || !areSameTasks(target, draft.targetOf(memberId))) draft.putTarget(memberId, target)
+  }
+  draft.finishTarget()
 }

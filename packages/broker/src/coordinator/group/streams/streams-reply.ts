@@ -1,13 +1,13 @@
 /** The reply to a StreamsGroupHeartbeat: the member's tasks, why there are none yet, and where other instances can be asked. */
 import { errorCode } from '@ottla/protocol/errors.ts'
+import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
 import { type ConfiguredTopology, STATUS, type Status } from './configured-topology.ts'
 import { type StreamsContext, settingsOf } from './streams-group-context.ts'
 import type { StreamsGroupDraft } from './streams-group-draft.ts'
 import type { StreamsHeartbeatReply, StreamsRequest } from './streams-heartbeat-request.ts'
 import { isSameEndpoint, type StreamsMember } from './streams-member.ts'
-import { areSameTasks, type Tasks, tasksToList } from './tasks.ts'
+import { areSameTasks, type TaskIds, type Tasks, tasksToList, unionOf } from './tasks.ts'
 import type { Topology } from './topology.ts'
-import { partitionsByEndpoint } from './user-endpoints.ts'
 
 /** Between two heartbeats of a member that waits for its tasks, in ms. A large group sends at most a thousand heartbeats a second. */
 const WAITING_INTERVAL_MS = 500
@@ -106,4 +106,43 @@ function endpoints(
   if (request.endpointInformationEpoch === endpointInformationEpoch) return { endpointInformationEpoch }
   const partitionsByUserEndpoint = partitionsByEndpoint(draft.members(), configured, environment.image())
   return { endpointInformationEpoch, partitionsByUserEndpoint }
+}
+
+type Endpoints = NonNullable<StreamsHeartbeatReply['partitionsByUserEndpoint']>
+type Partitions = Endpoints[number]['activePartitions']
+
+/**
+ * Tells the instances of an application which of them has the state of which partitions. By this a query for a key goes to the right
+ * instance (interactive queries).
+ * Members without an endpoint answer no queries.
+ */
+function partitionsByEndpoint(
+  members: Iterable<StreamsMember>,
+  configured: ConfiguredTopology,
+  image: MetadataImage,
+): Endpoints {
+  return Array.from(members).flatMap(({ userEndpoint, assigned: { active, standby, warmup } }) =>
+    userEndpoint === null
+      ? []
+      : {
+          userEndpoint,
+          activePartitions: partitionsOf(active, configured, image),
+          standbyPartitions: partitionsOf(unionOf(standby, warmup), configured, image),
+        },
+  )
+}
+
+/** The topics of a subtopology may have fewer partitions than it has tasks. */
+function partitionsOf(
+  tasks: TaskIds,
+  { subtopologies }: ConfiguredTopology,
+  { topicsByName }: MetadataImage,
+): Partitions {
+  return Array.from(tasks).flatMap(([subtopologyId, numbers]) =>
+    (subtopologies.get(subtopologyId)?.sources ?? []).flatMap((topic) => {
+      const count = topicsByName.get(topic)?.partitions.length ?? 0
+      const partitions = [...numbers].filter((number) => number < count).sort((left, right) => left - right)
+      return partitions.length === 0 ? [] : [{ topic, partitions }]
+    }),
+  )
 }

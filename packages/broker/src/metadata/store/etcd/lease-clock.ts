@@ -1,6 +1,6 @@
 /**
  * The memory that the event loop shares with the thread that renews leases: the time of the last tick, and the time until which
- * each lease is certain to last. All times come from the event loop's clock (`suspend-aware-clock.ts`), so two clocks are never compared:
+ * each lease is certain to last. All times come from the event loop's clock (`SuspendAwareClock`), so two clocks are never compared:
  * the time of a renewed lease starts at the last tick *before* the request was sent.
  *
  *   int64[0]       µs of the last tick

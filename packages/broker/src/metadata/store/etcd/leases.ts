@@ -4,7 +4,7 @@
  *
  * In this process the time of a lease starts at the last tick before the request that renewed it. etcd starts it later, so a
  * lease always ends here before it ends in etcd. The event loop checks its leases at each tick and on each call of `isLive`.
- * So after a pause of the process, or of the machine (`suspend-aware-clock.ts`), an expired lease is found before the process acts on it.
+ * So after a pause of the process, or of the machine (`SuspendAwareClock`), an expired lease is found before the process acts on it.
  *
  * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is tied
  * to the lease. So epochs are unique and rise. A commit with the lease compares that document.
@@ -18,7 +18,9 @@ import type { Lease } from '../metadata-store.ts'
 import { LeaseClock } from './lease-clock.ts'
 import type { LeaseNews } from './lease-rounds.ts'
 import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
-import { SuspendAwareClock } from './suspend-aware-clock.ts'
+
+/** Smaller differences are rounding, as wall time has whole milliseconds, or corrections of the clock. */
+const JUMP_MS_MIN = 50
 
 export interface LeasesOptions {
   readonly clock: Clock
@@ -169,5 +171,31 @@ export class Leases implements AsyncDisposable {
       { error },
     )
     this.#thread = null
+  }
+}
+
+/**
+ * Monotonic time that also includes the time for which the machine was suspended (a closed lid, a halted virtual machine). The
+ * system's monotonic clock may stop then, and only the wall clock shows the lost time. So a jump of the wall clock forward
+ * counts as time that has passed. A jump back is ignored.
+ */
+class SuspendAwareClock {
+  readonly #clock: Clock
+  /** Wall time minus monotonic time. */
+  #aheadMs: number
+  #suspendedMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#aheadMs = clock.wallMs() - clock.monotonicMs()
+  }
+
+  nowMs(): number {
+    const monotonicMs = this.#clock.monotonicMs()
+    const aheadMs = this.#clock.wallMs() - monotonicMs
+    const jumpMs = aheadMs - this.#aheadMs
+    if (jumpMs > JUMP_MS_MIN) this.#suspendedMs += jumpMs
+    this.#aheadMs = aheadMs
+    return monotonicMs + this.#suspendedMs
   }
 }

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import type { MetadataImage } from '../metadata/image/metadata-image.ts'
+import { clusterImage } from '../testing/plan-image.ts'
+import { logBrokerChanges, UnequalProtection } from './current-image.ts'
+
+function levelsAfter(before: MetadataImage, image: MetadataImage): string[] {
+  const logger = new MemoryLogger()
+  logBrokerChanges({ before, image, ownId: 1 }, logger)
+  return logger.lines.map(({ level }) => level)
+}
+
+test('a broker that has stopped in order is no reason for a warning, and one that was lost is', () => {
+  const [before, after] = [clusterImage([{}]), clusterImage([{}], { fenced: [2] })]
+  assert.deepEqual(levelsAfter(before, after), ['info'])
+  assert.deepEqual(levelsAfter({ ...before, sessions: after.sessions }, after), ['warn'])
+  assert.deepEqual(levelsAfter(after, before), ['info'])
+})
+
+type Told = { readonly protection?: ReadonlyMap<string, string>; readonly controlsAccess?: boolean }
+
+const users = (text: string): Told => ({ protection: new Map([['super.users', text]]) })
+
+/** Broker 1 is this one. */
+function imageOf(told: readonly Told[], options: { fenced?: number[] } = {}): MetadataImage {
+  const image = clusterImage([{}], options)
+  const supports = told.map((one, i) => {
+    const { incarnation } = image.brokers.get(i + 1)!
+    return [i + 1, { ...one, incarnation, ranges: new Map() }] as const
+  })
+  const brokers = new Map(told.map((_, i) => [i + 1, image.brokers.get(i + 1)!] as const))
+  return { ...image, brokers, supports: new Map(supports) }
+}
+
+function toldAfter(...images: readonly MetadataImage[]): unknown[] {
+  const logger = new MemoryLogger()
+  const watch = new UnequalProtection(logger)
+  for (const image of images) watch.publish(image, 1)
+  return logger.lines.map(({ fields }) => fields)
+}
+
+test('a broker with other settings is told once, also if it goes and comes back, and again when they change', () => {
+  const [a, b] = [users('User:a'), users('User:b')]
+  const settings = 'super.users: here User:a, there User:b'
+  const unequal = imageOf([a, b])
+  assert.deepEqual(toldAfter(unequal, imageOf([a, b], { fenced: [2] }), unequal), [{ brokers: '2', settings }])
+  assert.deepEqual(toldAfter(imageOf([a, a])), [])
+  assert.deepEqual(toldAfter(unequal, imageOf([a, a]), unequal), [
+    { brokers: '2', settings },
+    { brokers: '2', settings },
+  ])
+})
+
+test('of a broker of an earlier version only the authorizer is known', () => {
+  const own = { ...users('User:a'), controlsAccess: true }
+  assert.deepEqual(toldAfter(imageOf([own, { controlsAccess: true }])), [])
+  assert.deepEqual(toldAfter(imageOf([own, {}])), [
+    { brokers: '2', settings: 'authorizer.class.name is set only here' },
+  ])
+})

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { brokerConfig } from '../testing/memory-broker.ts'
+import { protectionOf } from './join-cluster.ts'
+
+test('a broker tells the others which of its listeners want certificates, as they are in force', () => {
+  const config = brokerConfig({
+    listeners: 'SECURE://127.0.0.1:1,LOGIN://127.0.0.1:2,BOTH://127.0.0.1:3,OPEN://127.0.0.1:4',
+    'listener.security.protocol.map': 'SECURE:SSL,LOGIN:SASL_SSL,BOTH:SASL_SSL,OPEN:PLAINTEXT',
+    'inter.broker.listener.name': 'SECURE',
+    'sasl.enabled.mechanisms': 'SCRAM-SHA-256,PLAIN',
+    'ssl.client.auth': 'requested',
+    'listener.name.both.ssl.client.auth': 'required',
+  })
+  assert.deepEqual(Object.fromEntries(protectionOf(config)), {
+    'authorizer.class.name': '',
+    'listener SECURE': 'SSL ssl.client.auth=requested',
+    'listener LOGIN': 'SASL_SSL PLAIN SCRAM-SHA-256',
+    'listener BOTH': 'SASL_SSL ssl.client.auth=required PLAIN SCRAM-SHA-256',
+    'listener OPEN': 'PLAINTEXT',
+  })
+})
+
+test('a broker tells the others by which rules clients get in, and get their names', () => {
+  const rules = 'RULE:^CN=(.*?),.*$/$1/'
+  const config = brokerConfig({
+    listeners: 'SECURE://127.0.0.1:1,LOGIN://127.0.0.1:2,PLAIN://127.0.0.1:3',
+    'listener.security.protocol.map': 'SECURE:SSL,LOGIN:SASL_SSL,PLAIN:SASL_SSL',
+    'inter.broker.listener.name': 'SECURE',
+    'sasl.enabled.mechanisms': 'OAUTHBEARER',
+    'listener.name.plain.sasl.enabled.mechanisms': 'PLAIN',
+    'ssl.client.auth': 'required',
+    'ssl.principal.mapping.rules': rules,
+    'sasl.oauthbearer.expected.audience': 'kafka,billing',
+    'listener.name.login.oauthbearer.sasl.oauthbearer.expected.issuer': 'https://login',
+  })
+  const told = [...protectionOf(config)].filter(([name]) => name.split(' ').length === 3)
+  assert.deepEqual(Object.fromEntries(told), {
+    'listener SECURE ssl.principal.mapping.rules': rules,
+    'listener LOGIN sasl.oauthbearer.expected.audience': 'billing,kafka',
+    'listener LOGIN sasl.oauthbearer.expected.issuer': 'https://login',
+  })
+})

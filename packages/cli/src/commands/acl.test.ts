@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkedAcl } from './acl.ts'
+
+test('a principal with a star gets a note, as the entry applies to nobody else', () => {
+  const noteFor = (principal: string): string | null =>
+    checkedAcl({
+      ...{ principal, host: '*', permission: 'deny', operation: 'all' },
+      ...{ resourceType: 'topic', resourceName: 't', patternType: 'literal' },
+    })
+  assert.match(noteFor('User:b*') ?? '', /^"User:b\*" is taken as one user/)
+  for (const principal of ['User:*', 'User:bob']) assert.equal(noteFor(principal), null)
+})

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { BalancedBroker, BalancedPartition } from '../balance/cluster-state.ts'
+import { TooFewBrokersError } from '../balance/plan.ts'
+import { planReplicaCount } from './topic-replicas.ts'
+
+const broker = (id: number, rest: Partial<BalancedBroker> = {}): BalancedBroker => ({
+  id,
+  rack: null,
+  host: `host-${id}`,
+  ...rest,
+})
+
+function planned(
+  brokers: readonly BalancedBroker[],
+  held: readonly (readonly number[])[],
+  { count, bytes = 100 }: { count: number; bytes?: number },
+): (readonly number[])[] {
+  const partitions = held.map((replicas, partition): BalancedPartition => {
+    return { topic: 't', partition, replicas, leader: replicas[0]!, bytes, isMoving: false }
+  })
+  const others = { ...partitions[0]!, topic: 'other' }
+  const wanted = planReplicaCount({ brokers, partitions: [...partitions, others] }, { topic: 't', count })
+  assert.deepEqual(
+    wanted.map(({ topic, partition }) => [topic, partition]),
+    held.map((_, partition) => ['t', partition]),
+  )
+  return wanted.map(({ replicas }) => replicas)
+}
+
+test('more replicas go to the brokers that have the fewest bytes, and the old ones stay in front', () => {
+  const brokers = [1, 2, 3, 4].map((id) => broker(id))
+  assert.deepEqual(planned(brokers, [[1], [1], [2]], { count: 2 }), [
+    [1, 3],
+    [1, 4],
+    [2, 3],
+  ])
+  assert.deepEqual(planned(brokers, [[2, 1]], { count: 3 }), [[2, 1, 3]])
+})
+
+test('more replicas go to other hosts and racks where there are some', () => {
+  const onHosts = ['a', 'a', 'b', 'b'].map((host, i) => broker(i + 1, { host }))
+  assert.deepEqual(planned(onHosts, [[1]], { count: 2 }), [[1, 3]])
+  const inRacks = ['a', 'a', 'b'].map((rack, i) => broker(i + 1, { rack }))
+  assert.deepEqual(planned(inRacks, [[1]], { count: 2 }), [[1, 3]])
+  assert.deepEqual(planned(inRacks, [[1]], { count: 3 }), [[1, 3, 2]])
+})
+
+test('fewer replicas keep the preferred leader, other hosts, and running brokers', () => {
+  const brokers = ['a', 'a', 'b'].map((host, i) => broker(i + 1, { host }))
+  assert.deepEqual(planned(brokers, [[1, 2, 3]], { count: 2 }), [[1, 3]])
+  assert.deepEqual(planned(brokers, [[1, 2, 3]], { count: 1 }), [[1]])
+  assert.deepEqual(planned(brokers.slice(1), [[1, 2, 3]], { count: 2 }), [[2, 3]], 'broker 1 is stopped')
+})
+
+test('a broker without room for the replicas gets none, and too few brokers are refused', () => {
+  const brokers = [broker(1), broker(2, { roomBytes: 150 }), broker(3)]
+  assert.deepEqual(planned(brokers, [[1], [1]], { count: 2 }), [
+    [1, 2],
+    [1, 3],
+  ])
+  assert.throws(() => planned(brokers, [[1], [1]], { count: 3 }), TooFewBrokersError)
+  assert.throws(() => planned(brokers, [[1]], { count: 4 }), /Cannot give "t-0" 4 replicas: only 3 brokers/)
+})

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Ownership, SESSION_MS } from './heartbeats.ts'
+
+const at = (nowMs: number) => ({ sentMs: nowMs, nowMs, coordinatorId: 1, isLeaveInDoubt: false })
+
+test('a partition that is given to a second member while the first is heard and has it is told', () => {
+  const ownership = new Ownership()
+  ownership.told('a', ['p'], at(0))
+  ownership.told('b', ['p'], at(SESSION_MS - 1))
+  assert.deepEqual(ownership.anomalies, ['two owners: b was given p, which a has and did not give up'])
+})
+
+test('a partition may pass on once its owner gave it up, has left, was told so, or was not heard for a session', () => {
+  const ownership = new Ownership()
+  ownership.told('a', ['p'], at(0))
+  ownership.gaveUp('a', 'p')
+  ownership.told('b', ['p'], at(1))
+  ownership.left('b')
+  ownership.told('c', ['p'], at(2))
+  ownership.thrownOut('c', { error: 'FENCED_MEMBER_EPOCH', ...at(2 + SESSION_MS) })
+  ownership.told('d', ['p'], at(3 + SESSION_MS))
+  ownership.told('e', ['p'], at(3 + 2 * SESSION_MS))
+  assert.deepEqual(ownership.anomalies, [])
+})
+
+test('a partition that several members have counts once', () => {
+  const ownership = new Ownership()
+  ownership.told('a', ['p', 'q'], at(0))
+  ownership.told('b', ['p'], at(SESSION_MS))
+  assert.equal(ownership.ownedCount, 2)
+  ownership.left('a')
+  assert.equal(ownership.ownedCount, 1)
+})
+
+test('a member that is thrown out although its last heartbeat was taken within a session is told', () => {
+  const ownership = new Ownership()
+  ownership.told('a', [], at(0))
+  ownership.thrownOut('a', { error: 'FENCED_MEMBER_EPOCH', ...at(900) })
+  assert.deepEqual(ownership.anomalies, [
+    'thrown out: a was answered FENCED_MEMBER_EPOCH, 900 ms after a heartbeat that was taken',
+  ])
+})
+
+test('a leave request with an unknown outcome may take effect on another coordinator, and only there', () => {
+  const anomalies = (isLeaveInDoubt: boolean, coordinatorId: number): number => {
+    const ownership = new Ownership()
+    ownership.told('a', ['p'], { ...at(0), isLeaveInDoubt })
+    ownership.told('b', ['p'], { ...at(1), coordinatorId })
+    ownership.thrownOut('a', { error: 'FENCED_MEMBER_EPOCH', nowMs: 2, coordinatorId })
+    return ownership.anomalies.length
+  }
+  assert.deepEqual([anomalies(true, 2), anomalies(true, 1), anomalies(false, 2)], [0, 2, 2])
+})
