@@ -6,7 +6,7 @@
 import { HttpServer } from '@ottla/base/network/http-server.ts'
 import { Broker } from '@ottla/broker/broker.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
-import { ConsoleServer } from '@ottla/console/server/console-server.ts'
+import { ConsoleServer } from '@ottla/console/service.ts'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { CHROMIUM } from './debian.ts'
 

@@ -9,7 +9,7 @@ import {
 } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { OffsetMove, OffsetPlan } from '../api.ts'
-import { ApiFailure, orThrow } from './api/failures.ts'
+import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { objectOf, textIn, wholeIn } from './api/route.ts'
 
 /** Throws ApiFailure if the body has another form. */

@@ -3,7 +3,7 @@ import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin.
 import type { Client } from '@ottla/client/client.ts'
 import type { Access } from '@ottla/insight/cluster.ts'
 import type { DeletionPlan } from '../api.ts'
-import { ApiFailure, orThrow } from './api/failures.ts'
+import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 
 /** Deletes nothing. A partition keeps all records from the first one on that is at least as new as the time. */

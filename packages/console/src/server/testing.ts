@@ -1,8 +1,8 @@
 /** For tests: the console's server without its thread, and requests as a page sends them. */
 import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { ConsoleServer } from './console-server.ts'
-import type { ConsoleSettings } from './settings.ts'
+import { ConsoleServer } from '../service.ts'
+import type { ConsoleSettings } from '@ottla/service/service-config.ts'
 
 export interface Reply {
   readonly status: number

@@ -8,7 +8,7 @@ import { optionsOfBroker } from '@ottla/broker/cluster-options.ts'
 import { type BrokerConfig, items, type Listener } from '@ottla/broker/config.ts'
 import type { ListenerTls } from '@ottla/broker/network/listener-tls.ts'
 import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { ConsoleSettings } from '@ottla/console/server/settings.ts'
+import type { ConsoleSettings } from '@ottla/service/service-config.ts'
 import {
   forClients,
   hasCertifiedCallers,

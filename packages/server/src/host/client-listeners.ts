@@ -2,7 +2,7 @@
 import { parseJaas } from '@ottla/base/jaas.ts'
 import { type BrokerConfig, isEveryAddress, isLoopback, items, type Listener } from '@ottla/broker/config.ts'
 import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { SaslMechanism } from '@ottla/console/server/settings.ts'
+import type { SaslMechanism } from '@ottla/service/service-config.ts'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
 const HTTP = 'HTTP'

@@ -9,9 +9,9 @@ import { NodeNetwork } from '@ottla/base/network/node-network.ts'
 import type { Broker } from '@ottla/broker/broker.ts'
 import { BrowserConnections } from '@ottla/broker/network/browser-connections.ts'
 import { configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { ConsoleSettings } from '@ottla/console/server/settings.ts'
-import type { ConsoleThread } from '@ottla/console/server/thread/console-thread.ts'
-import type { Caller } from '@ottla/console/server/thread/messages.ts'
+import type { ConsoleSettings } from '@ottla/service/service-config.ts'
+import type { ConsoleThread } from './service-thread.ts'
+import type { Caller } from './thread-messages.ts'
 import type { BrokerTraffic } from '../supervisor/ipc-messages.ts'
 import type { ConsoleSources, ServingAddresses } from './broker-access.ts'
 import { consoleUrl, lacksPasswords, listenerForUsers } from './client-listeners.ts'
@@ -144,7 +144,7 @@ export class ProcessConsole implements AsyncDisposable {
   async #open(brokers: ServingBrokers): Promise<Opened> {
     const [{ ConsoleThread }, { ConsoleSources }, { nodeBackgroundThreads: threads }, { systemTimers: timers }] =
       await Promise.all([
-        import('@ottla/console/server/thread/console-thread.ts'),
+        import('./service-thread.ts'),
         import('./broker-access.ts'),
         import('@ottla/base/threads/node-background-thread.ts'),
         import('@ottla/base/time/node-timers.ts'),

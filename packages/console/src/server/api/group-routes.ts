@@ -5,7 +5,7 @@ import { groupSettings } from '@ottla/client/queue/queue-setup.ts'
 import { retryDeadJobs } from '@ottla/client/queue/retry-dead-jobs.ts'
 import { describe, FIGURES_MAX, figures, GROUP_MS_MAX, lagHistory, summaries } from '@ottla/insight/groups.ts'
 import { carryOut, moveOf, planMove, plannedChange } from '../offset-moves.ts'
-import { ApiFailure, orThrow } from './failures.ts'
+import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { type Route, wholeOf } from './route.ts'
 
 const MINUTES_MAX = 60

@@ -25,7 +25,7 @@ import {
 } from '@ottla/insight/records.ts'
 import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
-import { ApiFailure, orThrow } from './failures.ts'
+import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const LIMIT_DEFAULT = 50

@@ -3,8 +3,8 @@ import type { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { ClusterMemory } from '@ottla/insight/cluster.ts'
 import type { RecordReader } from '@ottla/insight/records.ts'
-import type { Traffic } from '../thread/messages.ts'
-import { ApiFailure } from './failures.ts'
+import type { Traffic } from '@ottla/server/host/thread-messages.ts'
+import { ApiFailure } from '@ottla/service/http-error.ts'
 
 export interface ApiContext {
   /** Logged in as the caller, so the brokers decide what the caller may do. */

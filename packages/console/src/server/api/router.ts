@@ -2,7 +2,7 @@
 import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
-import { ApiFailure } from './failures.ts'
+import { ApiFailure } from '@ottla/service/http-error.ts'
 import { GROUP_ROUTES } from './group-routes.ts'
 import { openApi } from './openapi.ts'
 import { RECORD_ROUTES } from './record-routes.ts'

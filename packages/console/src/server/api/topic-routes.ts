@@ -14,7 +14,7 @@ import { allTopics, partitionFigures, storedParts, topicFigures } from '@ottla/i
 import { groupsOfTopic } from '@ottla/insight/groups.ts'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
 import { carryOutDeletion, oldestRecordMs, planDeletion } from '../old-records.ts'
-import { ApiFailure, orThrow } from './failures.ts'
+import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const FIGURES_MAX = 100

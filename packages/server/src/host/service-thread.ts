@@ -9,11 +9,11 @@ import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/network/http-server.ts'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads/background-thread.ts'
 import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { failureAnswer } from '../answers.ts'
-import { ApiFailure } from '../api/failures.ts'
-import { guard, isTokenGiven } from '../guard.ts'
-import { type ConsoleSettings, settingsAt } from '../settings.ts'
-import type { Caller, FromThread, PlainRequest, ToThread, Traffic } from './messages.ts'
+import { failureAnswer } from '@ottla/service/answers.ts'
+import { ApiFailure } from '@ottla/service/http-error.ts'
+import { guard, isTokenGiven } from '@ottla/service/guard.ts'
+import { type ConsoleSettings, settingsAt } from '@ottla/service/service-config.ts'
+import type { Caller, FromThread, PlainRequest, ToThread, Traffic } from './thread-messages.ts'
 import { TokenGuesses } from './token-guesses.ts'
 
 /** A record of the default size fits in, also in base64. */
@@ -198,7 +198,7 @@ export class ConsoleThread implements AsyncDisposable {
   }
 
   #start(): BackgroundThread {
-    const thread = this.#threads.start(new URL('./console-worker.ts', import.meta.url), {
+    const thread = this.#threads.start(new URL('./service-worker.ts', import.meta.url), {
       data: this.#settings,
       onMessage: (message) => {
         // Also if the client has left meanwhile: the thread has kept the body until now.

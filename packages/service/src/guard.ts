@@ -13,9 +13,9 @@
  * What a logged-in user may do is decided by the brokers, as for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { ApiFailure } from './api/failures.ts'
-import type { ConsoleSettings } from './settings.ts'
-import type { PlainRequest } from './thread/messages.ts'
+import { ApiFailure } from './http-error.ts'
+import type { ConsoleSettings } from './service-config.ts'
+import type { PlainRequest } from '@ottla/server/host/thread-messages.ts'
 
 /** `localhost` and below it, or an IP address. Nobody can point another name at this machine in these. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i

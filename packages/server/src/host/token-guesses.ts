@@ -4,7 +4,7 @@
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
-import { blockOf } from '../address-block.ts'
+import { blockOf } from '@ottla/service/address-block.ts'
 
 const WAIT_MS = 1_000
 /** From one address at the same time. */

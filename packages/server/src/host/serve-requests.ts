@@ -1,7 +1,7 @@
 /** Answers the messages of console-thread.ts inside the thread. */
 import { freeBuffer } from '@ottla/base/free-buffer.ts'
 import type { BackgroundThreadHost } from '@ottla/base/threads/background-thread.ts'
-import type { FromThread, ThreadHandler, ToThread } from './messages.ts'
+import type { FromThread, ThreadHandler, ToThread } from './thread-messages.ts'
 
 interface Open {
   readonly leaving: AbortController

@@ -21,8 +21,8 @@ import type {
   Topic,
   TopicFigures,
   TopicSummary,
-} from '../api.ts'
-import { TestConsole } from './testing.ts'
+} from './api.ts'
+import { TestConsole } from './server/testing.ts'
 
 async function open() {
   const stack = new AsyncDisposableStack()

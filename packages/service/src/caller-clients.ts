@@ -13,10 +13,10 @@ import { AuthenticationError } from '@ottla/client/errors.ts'
 import type { SaslOptions } from '@ottla/client/sasl.ts'
 import { type Access, ClusterMemory } from '@ottla/insight/cluster.ts'
 import { blockOf } from './address-block.ts'
-import { ApiFailure, isAboutCertificates } from './api/failures.ts'
+import { ApiFailure, isAboutCertificates } from './http-error.ts'
 import type { Login } from './guard.ts'
-import type { ClusterAddress, SaslMechanism } from './settings.ts'
-import type { Caller } from './thread/messages.ts'
+import type { ClusterAddress, SaslMechanism } from './service-config.ts'
+import type { Caller } from '@ottla/server/host/thread-messages.ts'
 
 const IDLE_MS_MAX = 10 * 60_000
 /** The brokers see a login again after this time: the user may have been removed, or may have another password. */

@@ -1,6 +1,6 @@
 /** What all answers of the console have in common, and the answer to a request that is refused or has failed. */
 import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
-import { failureOf } from './api/failures.ts'
+import { failureOf } from './http-error.ts'
 
 /**
  * For every answer. No script, style or image of another host, and none that stands in a page. Strict-Transport-Security is missing, as

@@ -6,7 +6,7 @@ import { Broker } from '@ottla/broker/broker.ts'
 import { deleteUserCredential, setUserCredential } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { AuthenticationError } from '@ottla/client/errors.ts'
-import { Clients, NEW_LOGINS_MAX, USERS_MAX, type User } from './clients.ts'
+import { Clients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-clients.ts'
 
 const MINUTE_MS = 60_000
 const NOBODY = { login: null, caller: null }

@@ -1,8 +1,8 @@
 /** The module of the console's thread. */
 import { serveBackgroundThread } from '@ottla/base/threads/node-background-thread.ts'
 import { stepBack } from '@ottla/base/threads/thread-priority.ts'
-import { ConsoleServer } from '../console-server.ts'
-import type { ConsoleSettings } from '../settings.ts'
+import { ConsoleServer } from '@ottla/console/service.ts'
+import type { ConsoleSettings } from '@ottla/service/service-config.ts'
 import { serveRequests } from './serve-requests.ts'
 
 serveBackgroundThread((host) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { begun } from './router.ts'
+import { begun } from '@ottla/console/server/api/router.ts'
 
 test('lines that nobody reads end with their answer', async () => {
   let isEnded = false

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ApiFailure } from './api/failures.ts'
+import { ApiFailure } from './http-error.ts'
 import { guard } from './guard.ts'
-import type { ConsoleSettings } from './settings.ts'
+import type { ConsoleSettings } from './service-config.ts'
 
 const OPEN: ConsoleSettings = {
   readOnly: false,
