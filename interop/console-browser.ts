@@ -3,14 +3,13 @@
  * page may do: errors, requests to another host, and what the content policy has stopped.
  */
 
-import { HttpServer } from '@ottla/base/network/http-server.ts'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { Broker } from '@ottla/broker/broker.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
-import { ConsoleServer } from '@ottla/console/service.ts'
+import { serveAlone } from '@ottla/server/standalone.ts'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { CHROMIUM } from './debian.ts'
 
-const BODY_BYTES_MAX = 1_000_000
 const WAIT_MS_MAX = 15_000
 
 export class ConsoleBrowser implements AsyncDisposable {
@@ -32,17 +31,8 @@ export class ConsoleBrowser implements AsyncDisposable {
     const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
     const client = stack.use(await openClient({ bootstrap, clientId: '<b>shop</b>' }))
     const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [] }
-    const server = stack.use(new ConsoleServer({ cluster, readOnly: false, token: null }))
-    const http = await HttpServer.listen({
-      host: '127.0.0.1',
-      port: 0,
-      answer: async (request) => {
-        const { method, url, headers, isLocal, gone } = request
-        const body = (await request.body(BODY_BYTES_MAX)) ?? new Uint8Array()
-        return await server.answer({ method, url, headers, isLocal, body }, gone)
-      },
-    })
-    stack.use(http)
+    const place = { host: '127.0.0.1', port: 0 }
+    const http = stack.use(await serveAlone('console', { ...place, cluster, settings: {}, logger: new MemoryLogger() }))
     // Root cannot use Chromium's own sandbox. The pages are ours.
     // Without the second flag it emulates a GPU.
     const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-gpu'] })

@@ -13,12 +13,12 @@ const FILES_MAX = 630
 
 /** Code that a broker loads when a setting, an option or a request needs it. */
 const LATER = [
-  /^packages\/(console|insight)\//,
+  /^packages\/(console|insight|service)\//,
   /^packages\/client\/src\/registry\//,
   /^packages\/broker\/src\/(admin|share|telemetry|security\/oauth)\//,
   /^packages\/broker\/src\/metadata\/store\/etcd\//,
   /^packages\/broker\/src\/local-cluster\.ts$/,
-  /^packages\/server\/src\/supervisor\//,
+  /^packages\/server\/src\/(supervisor\/|host\/(?!service-host|client-listeners))/,
   /^packages\/broker\/src\/security\/sasl\/mechanisms\.ts$/,
   /^packages\/broker\/src\/network\/listener-tls\.ts$/,
   /^packages\/base\/src\/network\/tls\/(?!handshake-problem)/,

@@ -48,7 +48,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       name: 'broker: requests',
       files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata|integration|lifecycle)/**/*`],
     },
-    { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,insight,console,nestjs}/src/**/*'] },
+    { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,service,insight,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
     // These inspect their process: the first counts its timers and sockets, the second searches its heap.

@@ -17,11 +17,13 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
   base: { imports: [] },
   protocol: { imports: ['base'] },
   client: { imports: ['base', 'protocol'] },
+  // What a service is, and what runs it. It knows no broker, so no service does.
+  service: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts'] } },
   // The views of a cluster that the console and `ottla top` share.
   insight: { imports: ['base', 'protocol', 'client'], inTests: { broker: ['broker.ts'] } },
   // The command line has no protocol code.
   cli: {
-    imports: ['base', 'client', 'insight'],
+    imports: ['base', 'client', 'insight', 'server'],
     only: {
       broker: ['bucket/bucket.ts', 'configured-objects.ts', 'log/inspection/dump.ts', 'log/inspection/verify.ts'],
     },
@@ -29,7 +31,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
   },
   // The console is a client of the cluster, as every other program.
   console: {
-    imports: ['base', 'protocol', 'client', 'insight'],
+    imports: ['base', 'protocol', 'client', 'insight', 'service'],
     inTests: { broker: ['broker.ts', 'local-cluster.ts'] },
   },
   // A follower fetches through a client connection; its tests need a fake broker. A link to another cluster is a client of both.
@@ -57,7 +59,7 @@ const PACKAGES: Readonly<Record<string, PackageRule>> = {
     inTests: { client: ['admin/task-failures.ts', 'fake-broker.ts', 'producer/producer.ts'] },
   },
   // `ottla start`: the processes of brokers, and the host of services.
-  server: { imports: ['base', 'protocol', 'client', 'broker', 'console'] },
+  server: { imports: ['base', 'protocol', 'client', 'broker', 'service', 'console'] },
   // The entry points of the installed package only export from these packages.
   ottla: { imports: ['client', 'protocol'], only: { broker: ['broker.ts', 'config.ts', 'local-cluster.ts'] } },
   // A transport for an application of NestJS, on the client.

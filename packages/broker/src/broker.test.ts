@@ -9,6 +9,7 @@ import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
 import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import { Broker } from './broker.ts'
+import { httpGet } from './testing/memory-broker.ts'
 import { minimalRequest } from './testing/minimal-requests.ts'
 import { RawClient } from './testing/raw-client.ts'
 
@@ -63,4 +64,10 @@ test('records produced in any version come back in every version of Fetch, by na
       `Fetch v${version}`,
     )
   }
+})
+
+test('an application can answer the other paths of the HTTP endpoint', async () => {
+  const console = () => ({ status: 200, contentType: 'text/plain', body: 'own' })
+  await using broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0, console } })
+  assert.equal((await httpGet(broker.httpPort!, '/other')).body, 'own')
 })

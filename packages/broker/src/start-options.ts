@@ -11,6 +11,7 @@ import type { Timers } from '@ottla/base/time/timers.ts'
 import {
   type BrokerConfig,
   ConfigError,
+  type ConfigSources,
   type IgnoredKey,
   isEveryAddress,
   type Listener,
@@ -44,11 +45,13 @@ export interface StartOptions {
     readonly port: number
     /** With the certificates that `listener.name.http.ssl.…` and `ssl.…` name, as a listener has them. */
     readonly tls?: boolean
-    /** Answers all other paths: the console of `ottla start`. @internal */
+    /** Answers all other paths, instead of `services`. The reference lists it, so applications may use it. @internal */
     readonly console?: HttpHandler
   }
-  /** Answers browsers at the listeners for clients: the console of `ottla start`. @internal */
-  readonly browsers?: (request: HttpRequest, listener: string) => Promise<HttpAnswer>
+  /** What `ottla start` serves over HTTP beside the broker. @internal */
+  readonly services?: HttpServices
+  /** Names of further settings, which the broker accepts unchecked and does not use: those of services. @internal */
+  readonly foreignSettings?: readonly string[]
   /**
    * Users for SCRAM in the form of Kafka's `--add-scram`, such as `SCRAM-SHA-256=[name=alice,password=alice-secret]`. A user that
    * exists stays as it is, and one that was removed does not come back.
@@ -56,6 +59,14 @@ export interface StartOptions {
   readonly addScram?: readonly string[]
   /** Replaces the machine's clock, disk, network and so on. @internal */
   readonly ports?: Partial<BrokerPorts>
+}
+
+/** @internal */
+export interface HttpServices {
+  /** For HTTP requests at the listener for clients with this name. Without a name: for other paths than the broker's own at `http`. */
+  answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
+  /** Is added to /metrics. Never rejects. */
+  metrics(): Promise<string>
 }
 
 /** The ports that threads need. */
@@ -106,7 +117,7 @@ const MEMORY_DEFAULTS = { ...DEFAULTS, 'log.journal': 'false' }
 
 /** Throws ConfigError. */
 export function configFor(options: StartOptions): LoadedConfig {
-  const { storage = 'disk', files = [], host, port, advertise, dataDirectory } = options
+  const { storage = 'disk', files = [], host, port, advertise, dataDirectory, foreignSettings = [] } = options
   if (storage !== 'disk' && storage !== 'memory')
     throw new ConfigError([`Cannot use storage "${storage}": give "disk" or "memory"`])
   // A program without types may give numbers.
@@ -124,12 +135,13 @@ export function configFor(options: StartOptions): LoadedConfig {
   const defaults = storage === 'memory' ? MEMORY_DEFAULTS : DEFAULTS
   const isListenerReplaced = overrides['listeners'] !== settings['listeners']
   const hasReplaced = isListenerReplaced || dataDirectory !== undefined
-  const given = hasReplaced ? withoutOptions(files, settings) : null
+  const given = hasReplaced ? withoutOptions({ files, overrides: settings, foreignSettings }) : null
   const isLessSecure = isListenerReplaced && given?.listeners.some(isSecured) === true
   const loaded = loadConfig({
     defaults,
     files,
     overrides,
+    foreignSettings,
     hasHttps: options.http?.tls === true,
     hasOtherListeners: isListenerReplaced && given !== null && !isLessSecure,
   })
@@ -161,12 +173,11 @@ function replacedDirectories(given: BrokerConfig, dataDirectory: string): Ignore
 
 /** What the files and the settings say without the options beside them; null if they say nothing. */
 function withoutOptions(
-  files: StartOptions['files'] & {},
-  settings: StartOptions['settings'] & {},
+  sources: Required<Pick<ConfigSources, 'files' | 'overrides' | 'foreignSettings'>>,
 ): BrokerConfig | null {
-  if (files.length === 0 && Object.keys(settings).length === 0) return null
+  if (sources.files.length === 0 && Object.keys(sources.overrides).length === 0) return null
   try {
-    return loadConfig({ defaults: { listeners: DEFAULTS.listeners }, files, overrides: settings }).config
+    return loadConfig({ ...sources, defaults: { listeners: DEFAULTS.listeners } }).config
   } catch (error) {
     // The files are for another machine, perhaps, and could not be used without the address.
     if (!(error instanceof ConfigError)) throw error

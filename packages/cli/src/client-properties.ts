@@ -6,7 +6,7 @@ import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 
 /** `get` throws UsageError for a value that cannot be found: the other settings of a program's file need not have theirs here. */
-export type ClientProperties = Pick<ReadonlyMap<string, string>, 'get'>
+export type ClientProperties = Pick<ReadonlyMap<string, string>, 'get' | 'keys'>
 
 /** Rejects with UsageError. */
 export async function clientProperties(context: CommandContext, path: string): Promise<ClientProperties> {
@@ -17,7 +17,7 @@ export async function clientProperties(context: CommandContext, path: string): P
   const readFile = (file: string): string => decodeText(disk.readFile(file)).text
   try {
     const providers = new base.ConfigProviders(values, { readFile, environment })
-    return { get: (name) => provided(providers, name, { text: values.get(name), path }) }
+    return { keys: () => values.keys(), get: (name) => provided(providers, name, { text: values.get(name), path }) }
   } catch (error) {
     if (!(error instanceof base.ProviderSettingsError)) throw error
     throw new UsageError(`${error.message} (${path})`)

@@ -93,5 +93,5 @@ export function withSettings(context: CommandContext, settings: ClientSettings):
   const file = context.clustersFile ?? (() => null)
   const openClient = async (bootstrap: string, others = settings) =>
     await context.openClient(resolveBootstrap(bootstrap, file), others)
-  return { ...context, openClient }
+  return { ...context, openClient, clientSettings: settings }
 }

@@ -15,6 +15,8 @@ export interface CommandContext {
   readonly signal: AbortSignal
   /** Connects, or rejects with BrokersUnreachableError. The caller disposes of the client. */
   openClient(bootstrap: string, settings?: ClientSettings): Promise<Client>
+  /** What `openClient` uses unless it gets others. */
+  readonly clientSettings?: ClientSettings
   /** Reads the clusters file of the user; null if it does not exist. */
   readonly clustersFile?: () => Buffer | null
   /** The variables that settings may name. */

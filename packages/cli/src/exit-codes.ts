@@ -26,6 +26,7 @@ const CODES: Readonly<Record<string, number>> = {
   UsageError: EXIT_USAGE,
   AddressError: EXIT_USAGE,
   TlsSettingsError: EXIT_USAGE,
+  ServiceError: EXIT_USAGE,
   INVALID_REGULAR_EXPRESSION: EXIT_USAGE,
   BrokersUnreachableError: EXIT_UNREACHABLE,
   UNKNOWN_TOPIC_OR_PARTITION: EXIT_NOT_FOUND,

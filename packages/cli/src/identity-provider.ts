@@ -16,7 +16,7 @@ import type { ClientProperties } from './client-properties.ts'
 
 export interface ProviderSources {
   /** The settings of the client, by Kafka's names. */
-  readonly values: ClientProperties
+  readonly values: Pick<ClientProperties, 'get'>
   readonly readFile: (path: string) => Buffer
   readonly clock: Clock
 }

@@ -65,6 +65,7 @@ export function buildProgram(runner: Runner): Command {
     .description('start a broker (see ottla start --help)')
     .allowUnknownOption()
     .action(startElsewhere)
+  addServe(program, run)
   addTop(program, run)
   addTopic(program, run)
   addProduce(program, run)
@@ -100,6 +101,20 @@ function completeAll(command: Command, words: string): void {
 /** The launcher handles `start` itself, if it is the first word. */
 function startElsewhere(): never {
   throw new UsageError('Give the word "start" first: ottla start [options]')
+}
+
+function addServe(program: Command, run: Runner): void {
+  brokerCommand(
+    program,
+    'serve <service>',
+    'run a service, such as the console, without a broker and against any Kafka',
+  )
+    .option('--listen <host:port>', 'the address for HTTP; port 0 takes a free port', '127.0.0.1:8080')
+    .option('--config <file>', 'a properties file with settings of the service, such as console.token')
+    .option('--set <name=value>', 'a setting of the service; may be repeated; overrides the file', collect)
+    .action((name, options) =>
+      run(async (context) => (await import('./commands/serve.ts')).serve(context, name, options)),
+    )
 }
 
 function addTopic(program: Command, run: Runner): void {

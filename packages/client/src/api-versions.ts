@@ -18,9 +18,9 @@ const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
  */
 const ATTEMPTS_MAX = 2
 
-/** For whom the client asks, if it is the console of a broker. */
+/** The caller on whose behalf a service of a broker connects. */
 export interface Caller {
-  /** Made by the broker of the console (handlers/request/forwarded-principal.ts). */
+  /** Signed by the broker that hosts the service (handlers/request/forwarded-principal.ts). */
   readonly told: Buffer
   /** Whether a broker that does not understand it must not be used: it would give the caller the rights of this client. */
   readonly isRequired: boolean

@@ -34,7 +34,7 @@ export interface ClientOptions {
   readonly ssl?: boolean | SslOptions
   /** Logs in to brokers that listen with SASL. */
   readonly sasl?: SaslOptions | SaslTokenOptions
-  /** For whom the console of a broker asks. @internal */
+  /** The caller on whose behalf a service of a broker connects. @internal */
   readonly caller?: Caller
   /** From sending a request to its response, in ms. 30,000 when left out. */
   readonly requestTimeoutMs?: number

@@ -8,7 +8,7 @@ import { NetworkError } from '@ottla/base/network/network.ts'
 import { withProperty } from '@ottla/base/with-property.fixture.ts'
 import { Broker } from '@ottla/broker/broker.ts'
 import { LocalCluster } from '@ottla/broker/local-cluster.ts'
-import { createTopics, describeTopics } from '@ottla/client/admin.ts'
+import { alterGroupOffsets, createTopics, describeTopics } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import { ClusterMemory, partitionFigures, readCluster } from '@ottla/insight/cluster.ts'
@@ -23,6 +23,7 @@ import type {
   TopicSummary,
 } from './api.ts'
 import { TestConsole } from './server/testing.ts'
+import { fieldsIn } from './service.ts'
 
 async function open() {
   const stack = new AsyncDisposableStack()
@@ -255,4 +256,30 @@ test('pages have a policy that forbids scripts of others, and are not sent twice
   assert.equal((await console.ask('/topics/orders', { headers: compressed })).status, 304)
   assert.equal((await console.ask('/assets/missing.ts')).status, 404)
   assert.match((await console.ask('//')).text, /^<!doctype html>/)
+})
+
+test('a comment after the masked fields is no part of a name, so that the last field is masked too', () => {
+  for (const [text, fields] of [
+    ['password,*secret*    # hides these, at every depth', ['password', '*secret*']],
+    ['a, #id, b', ['a', '#id', 'b']],
+    ['#id', ['#id']],
+    ['', []],
+  ] as const) {
+    assert.deepEqual(fieldsIn({ text: () => text }, 'masked.fields'), fields, text)
+  }
+})
+
+test('names in a path are decoded once, and must be well-formed', async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await using console = new TestConsole(broker.bootstrap)
+  await createTopics(client, [{ name: 'orders', partitions: 1 }])
+  for (const name of ['a/b', '%25', '*', 'é?#']) {
+    await alterGroupOffsets(client, name, { offsets: [{ topic: 'orders', partition: 0, offset: 0 }] })
+    assert.equal((await console.get<{ name: string }>(`/groups/${encodeURIComponent(name)}`)).name, name)
+  }
+  assert.equal(JSON.parse((await console.ask('/api/v1/groups/')).text).code, 'INVALID_GROUP_ID')
+  assert.equal((await console.ask('/api/v1/groups/%zz')).status, 400)
+  const { status, headers } = await console.ask('/api/v1/topics/orders', { method: 'PUT' })
+  assert.deepEqual([status, headers['allow']], [405, 'GET, DELETE'])
 })

@@ -7,6 +7,7 @@ import { decodeText } from '@ottla/base/text-file-decoding.ts'
 import { systemClock } from '@ottla/base/time/clock.ts'
 import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/broker/config.ts'
 import type { StartOptions } from '@ottla/broker/start-options.ts'
+import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
 
 export const HELP = `Usage: ottla start [server.properties ...] [options]
@@ -80,12 +81,14 @@ function unknownOption(option: string): string {
 
 export function startOptions({ values, positionals }: StartArguments): StartOptions {
   const logger = new NodeLogger({ clock: systemClock, ...logSettings(values) })
+  const foreignSettings = SERVICES.flatMap(settingNames)
   const options: { -readonly [K in keyof StartOptions]: StartOptions[K] } = {
     files: positionals.map((name) => ({ name, text: readConfigFile(name, logger) })),
     settings: {
-      ...(values.env ? environmentSettings(logger) : {}),
+      ...(values.env ? environmentSettings(foreignSettings, logger) : {}),
       ...argumentSettings(values.set ?? [], logger),
     },
+    foreignSettings,
     ports: { logger },
   }
   const users = [
@@ -104,6 +107,10 @@ export function startOptions({ values, positionals }: StartArguments): StartOpti
     options.http = { ...address('--http', place!), ...(scheme === 'https' ? { tls: true } : {}) }
   }
   return options
+}
+
+export function enabledServices(values: StartArguments['values']): readonly ServiceEntry[] {
+  return SERVICES.filter(({ name }) => name !== 'console' || values['no-console'] !== true)
 }
 
 /** Few settings name values that are somewhere else, so the code for them is loaded only then. */
@@ -125,8 +132,8 @@ function argumentSettings(texts: readonly string[], logger: NodeLogger): StartOp
   return Object.fromEntries(settings)
 }
 
-function environmentSettings(logger: NodeLogger): StartOptions['settings'] & {} {
-  const { settings, others, misspelt } = settingsFromEnvironment(process.env)
+function environmentSettings(foreignSettings: readonly string[], logger: NodeLogger): StartOptions['settings'] & {} {
+  const { settings, others, misspelt } = settingsFromEnvironment(process.env, foreignSettings)
   const problems = Array.from(
     misspelt,
     ([name, meant]) => `The variable ${name} names no setting: did you mean ${meant}?`,

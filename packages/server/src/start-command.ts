@@ -16,8 +16,12 @@ import { metadataStorePlace } from '@ottla/broker/config.ts'
 import type { LocalCluster } from '@ottla/broker/local-cluster.ts'
 import type { StoreThread } from '@ottla/broker/metadata/store/shared/threaded-store.ts'
 import { configFor, httpUrl, type StartOptions } from '@ottla/broker/start-options.ts'
-import { ProcessConsole } from './host/service-host.ts'
+import { announceConsole } from './console-address.ts'
+import type { ServingBrokers } from './host/hosted-services.ts'
+import { ServiceHost } from './host/service-host.ts'
+import type { ServiceEntry } from './services.ts'
 import {
+  enabledServices,
   HELP,
   logSettings,
   parse,
@@ -43,15 +47,15 @@ interface RunOptions {
   readonly endsWithInput: boolean
   /** A further line to print when the broker serves. */
   readonly announcement: string | undefined
-  readonly hasConsole: boolean
+  readonly services: readonly ServiceEntry[]
 }
 
 /** One broker or several. */
 type Started = Broker | LocalCluster | Supervisor
 
-async function run(given: StartOptions, { start, endsWithInput, announcement, hasConsole }: RunOptions): Promise<void> {
-  await using webConsole = new ProcessConsole(given)
-  const options = hasConsole ? webConsole.added(given) : given
+async function run(given: StartOptions, { start, endsWithInput, announcement, services }: RunOptions): Promise<void> {
+  await using host = new ServiceHost(given, services)
+  const options = host.added(given)
   const stopped = Promise.withResolvers<string>()
   const stopping = new AbortController()
   const stop = (why: string): void => {
@@ -76,26 +80,31 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, ha
   // One write, so that a program that has read the first line has the second one too.
   const lines = [`ready kafka://${started.bootstrap}`, ...(announcement === undefined ? [] : [announcement])]
   process.stdout.write(`${lines.join('\n')}\n`)
-  if (hasConsole) {
-    // Brokers in processes of their own have a console each.
-    const own = all.filter((broker): broker is Broker => 'partitions' in broker)
-    const traffic =
-      'traffic' in started
-        ? started.traffic
-        : async () => (await import('./supervisor/traffic-counts.ts')).trafficOf(own)
-    const [first] = own
-    const signPrincipal = first && ((caller: Parameters<Broker['signPrincipal']>[0]) => first.signPrincipal(caller))
-    const port = 'port' in started ? started.port : null
-    webConsole.serve({ bootstrap: started.bootstrap, port, traffic, ...(signPrincipal && { signPrincipal }) })
-    await webConsole.announce()
-  }
+  const brokers = servingBrokers(started)
+  host.serve(brokers)
   try {
+    using _ = services.some(({ name }) => name === 'console')
+      ? await announceConsole(given, { ...brokers, host })
+      : null
     const signal = await Promise.race([stopped.promise, started.failed])
     logger.info(`Stopping: ${signal}`)
   } finally {
-    // First the console: pages that are open would hold up the brokers.
-    await webConsole[Symbol.asyncDispose]()
+    // First the services: their open requests would delay the shutdown of the brokers.
+    await host[Symbol.asyncDispose]()
     await started[Symbol.asyncDispose]()
+  }
+}
+
+function servingBrokers(started: Started): ServingBrokers {
+  const { bootstrap } = started
+  // Brokers in processes of their own have a host each.
+  if ('traffic' in started) return { bootstrap, port: null, traffic: started.traffic }
+  const brokers = 'brokers' in started ? started.brokers : [started]
+  return {
+    bootstrap,
+    port: 'port' in started ? started.port : null,
+    traffic: async () => (await import('./supervisor/traffic-counts.ts')).trafficOf(brokers),
+    signPrincipal: (caller) => brokers[0]!.signPrincipal(caller),
   }
 }
 
@@ -131,7 +140,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   const { nodeChildProcesses } = await import('@ottla/base/process/node-child-processes.ts')
   const processes = {
     log: logSettings(values),
-    hasConsole: values['no-console'] !== true,
+    serviceNames: enabledServices(values).map(({ name }) => name),
     children: nodeChildProcesses,
     stopping,
   }
@@ -166,10 +175,10 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
     else if (parsed.values.warm) await warm()
     else {
       const { announce: announcement, 'end-with-stdin': endsWithInput = false } = parsed.values
-      const hasConsole = parsed.values['no-console'] !== true
+      const services = enabledServices(parsed.values)
       const start: RunOptions['start'] = (options, stopping) =>
         startBrokers(options, { ...parsed, stopping, storeThread })
-      await run(await withNamedValues(startOptions(parsed)), { start, endsWithInput, announcement, hasConsole })
+      await run(await withNamedValues(startOptions(parsed)), { start, endsWithInput, announcement, services })
     }
     return 0
   } catch (error) {

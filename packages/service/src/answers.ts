@@ -1,6 +1,6 @@
-/** What all answers of the console have in common, and the answer to a request that is refused or has failed. */
+/** What all answers of services have in common, and the answer to a request that is refused or has failed. */
 import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
-import { failureOf } from './http-error.ts'
+import { httpErrorOf } from './http-error.ts'
 
 /**
  * For every answer. No script, style or image of another host, and none that stands in a page. Strict-Transport-Security is missing, as
@@ -12,28 +12,25 @@ const HEADERS: Readonly<Record<string, string>> = {
     "base-uri 'self'; form-action 'none'; frame-ancestors 'none'",
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'same-origin',
-  'cache-control': 'no-cache',
   'cross-origin-resource-policy': 'same-origin',
   // A site that has opened the console in another window cannot reach into it.
   'cross-origin-opener-policy': 'same-origin',
+  // An answer is for this moment and this user, unless the service sets another value.
+  'cache-control': 'no-store',
+  // nginx would otherwise buffer some kilobytes of a stream, and a live view behind it would stay empty.
+  'x-accel-buffering': 'no',
 }
-
-/**
- * Answers of the API are of this moment, and for this user. The second header makes nginx pass on each part as it comes: it gathers some
- * kilobytes otherwise, and a live view behind it would stay empty.
- */
-export const NOT_KEPT = { 'cache-control': 'no-store', 'x-accel-buffering': 'no' }
 
 export function withHeaders(answer: HttpAnswer): HttpAnswer {
   return { ...answer, headers: { ...HEADERS, ...answer.headers } }
 }
 
-export function failureAnswer(error: unknown): HttpAnswer {
-  const { status, message, code, allow } = failureOf(error)
+export function errorAnswer(error: unknown): HttpAnswer {
+  const { status, message, code, allow } = httpErrorOf(error)
   const body = `${JSON.stringify(code === null ? { message } : { message, code })}\n`
   const asksLogin = status === 401 ? { 'www-authenticate': 'Basic realm="Ottla", charset="UTF-8"' } : {}
   const allowed = allow.length === 0 ? {} : { allow: allow.join(', ') }
   const isForNow = status === 429 || status === 503
-  const headers = { ...NOT_KEPT, ...(isForNow && { 'retry-after': '1' }), ...asksLogin, ...allowed }
+  const headers = { ...(isForNow && { 'retry-after': '1' }), ...asksLogin, ...allowed }
   return withHeaders({ status, contentType: 'application/json', headers, body })
 }

@@ -6,7 +6,7 @@ import { Broker } from '@ottla/broker/broker.ts'
 import { deleteUserCredential, setUserCredential } from '@ottla/client/admin.ts'
 import { openClient } from '@ottla/client/client.ts'
 import { AuthenticationError } from '@ottla/client/errors.ts'
-import { Clients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-clients.ts'
+import { CallerClients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-clients.ts'
 
 const MINUTE_MS = 60_000
 const NOBODY = { login: null, caller: null }
@@ -14,32 +14,38 @@ const NOBODY = { login: null, caller: null }
 test('a client stays while a live view runs, and closes when nobody has asked for a while', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
-  await using clients = new Clients({ bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] }, time)
+  await using clients = new CallerClients(
+    { name: 'console', cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] } },
+    time,
+  )
   const [live, short] = [new AbortController(), new AbortController()]
-  const { client } = await clients.of(NOBODY, live.signal)
-  assert.equal((await clients.of(NOBODY, short.signal)).client, client)
+  const client = await clients.of(NOBODY, live.signal)
+  assert.equal(await clients.of(NOBODY, short.signal), client)
   short.abort()
   time.advance(60 * MINUTE_MS)
-  assert.equal((await clients.of(NOBODY, new AbortController().signal)).client, client)
+  assert.equal(await clients.of(NOBODY, new AbortController().signal), client)
   assert.equal(client.connections.isDisposed, false)
 })
 
 test('a client that nobody uses closes, and the next request gets a new one', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
-  await using clients = new Clients({ bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] }, time)
+  await using clients = new CallerClients(
+    { name: 'console', cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] } },
+    time,
+  )
   const request = new AbortController()
-  const { client } = await clients.of(NOBODY, request.signal)
+  const client = await clients.of(NOBODY, request.signal)
   request.abort()
   time.advance(11 * MINUTE_MS)
   const next = await clients.of(NOBODY, new AbortController().signal)
-  assert.notEqual(next.client, client)
+  assert.notEqual(next, client)
   assert.equal(client.connections.isDisposed, true)
 })
 
 const BOB = { mechanism: 'PLAIN', username: 'bob', password: 'two' } as const
 
-/** A broker whose user alice can be removed, and the console's clients. */
+/** A broker whose user alice can be removed, and the clients of a service. */
 async function withAlice() {
   const time = new FakeTime()
   await using stack = new AsyncDisposableStack()
@@ -52,7 +58,7 @@ async function withAlice() {
   const admin = stack.use(await openClient({ bootstrap, sasl: BOB }))
   await setUserCredential(admin, { user: 'alice', password: 'one' })
   const address = { bootstrap, mechanisms: ['SCRAM-SHA-256', 'PLAIN'], tls: null, shortcuts: [] } as const
-  const clients = stack.use(new Clients(address, time))
+  const clients = stack.use(new CallerClients({ name: 'console', cluster: address }, time))
   const remove = async () => await deleteUserCredential(admin, { user: 'alice', mechanism: 'SCRAM-SHA-256' })
   const open = stack.move()
   return { time, clients, remove, [Symbol.asyncDispose]: async () => await open.disposeAsync() }
@@ -83,7 +89,7 @@ test('a removed user is refused after a minute at the latest, and others go on',
 test('a live view of a removed user ends', async () => {
   await using opened = await withAlice()
   const { time, clients, remove } = opened
-  const { client } = await clients.of(ALICE, new AbortController().signal)
+  const client = await clients.of(ALICE, new AbortController().signal)
   await remove()
   time.advance(MINUTE_MS)
   while (!client.connections.isDisposed) await systemTimers.sleep(0)
@@ -100,10 +106,13 @@ test('after a refusal by one broker the next request logs in again', async () =>
 
 test('the number of users with open requests has a limit, and an ended request makes room', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  await using clients = new Clients({ bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] })
+  await using clients = new CallerClients({
+    name: 'console',
+    cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] },
+  })
   const at = (host: number): User => ({
     login: null,
-    caller: { address: `10.0.0.${host}`, principal: null, told: Buffer.from([host]) },
+    caller: { address: `10.0.0.${host}`, principal: null, signed: Buffer.from([host]) },
   })
   const requests = Array.from({ length: USERS_MAX }, () => new AbortController())
   for (const [host, { signal }] of requests.entries()) await clients.of(at(host), signal)
@@ -117,7 +126,7 @@ test('who tries many passwords at once takes no place of users elsewhere', async
   await using opened = await withAlice()
   const { clients } = opened
   const ask = async (password: string, host: number) => {
-    const caller = { address: `10.0.0.${host}`, principal: null, told: Buffer.from([host]) }
+    const caller = { address: `10.0.0.${host}`, principal: null, signed: Buffer.from([host]) }
     return await clients.of({ login: { user: 'alice', password }, caller }, new AbortController().signal)
   }
   const guesses = Array.from({ length: NEW_LOGINS_MAX }, async (_, i) => await ask(`guess ${i}`, 1))

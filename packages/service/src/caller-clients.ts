@@ -1,5 +1,5 @@
 /**
- * Owns the connections to the cluster: one client for each login, as each has its own rights. The brokers check the password. A
+ * Owns a service's connections to the cluster: one client for each caller, as each has its own ACLs. The brokers check the password. A
  * client that was not used for a while is closed.
  */
 import { createHash } from 'node:crypto'
@@ -11,12 +11,10 @@ import type { Timer, Timers } from '@ottla/base/time/timers.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { AuthenticationError } from '@ottla/client/errors.ts'
 import type { SaslOptions } from '@ottla/client/sasl.ts'
-import { type Access, ClusterMemory } from '@ottla/insight/cluster.ts'
 import { blockOf } from './address-block.ts'
-import { ApiFailure, isAboutCertificates } from './http-error.ts'
-import type { Login } from './guard.ts'
-import type { ClusterAddress, SaslMechanism } from './service-config.ts'
-import type { Caller } from '@ottla/server/host/thread-messages.ts'
+import type { AccessRules, Login } from './guard.ts'
+import { HttpError, isAboutCertificates } from './http-error.ts'
+import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-config.ts'
 
 const IDLE_MS_MAX = 10 * 60_000
 /** The brokers see a login again after this time: the user may have been removed, or may have another password. */
@@ -32,14 +30,14 @@ export interface User {
   /** Null on a cluster without logins. */
   readonly login: Login | null
   /** Null if the brokers need not know where the user is: on this machine. */
-  readonly caller: Caller | null
+  readonly caller: ForwardedCaller | null
 }
 
 interface Entry {
   readonly user: User
   /** The mechanism with which the brokers have accepted the login. */
   mechanism: SaslMechanism | null
-  access: Promise<Access> | null
+  client: Promise<Client> | null
   /** Those that are not answered yet. */
   requests: number
   idle: Timer | null
@@ -50,7 +48,8 @@ interface Entry {
   checking: Promise<void> | null
 }
 
-export class Clients implements AsyncDisposable {
+export class CallerClients implements AsyncDisposable {
+  readonly #service: string
   readonly #address: ClusterAddress
   readonly #network: Network
   /** For callers who have shown a certificate to a listener that wants one. */
@@ -58,7 +57,8 @@ export class Clients implements AsyncDisposable {
   readonly #timers: Timers
   readonly #entries = new Map<string, Entry>()
 
-  constructor(address: ClusterAddress, timers: Timers = systemTimers) {
+  constructor({ name, cluster: address }: Pick<AccessRules, 'name' | 'cluster'>, timers: Timers = systemTimers) {
+    this.#service = name
     this.#address = address
     this.#timers = timers
     const network = withShortcuts(new NodeNetwork(), address.shortcuts)
@@ -71,20 +71,22 @@ export class Clients implements AsyncDisposable {
    * `gone` aborts when the request is answered: a live view needs its client for hours. Rejects with AuthenticationError if the brokers
    * refuse the login, or with BrokersUnreachableError.
    */
-  async of(user: User, gone: AbortSignal): Promise<Access> {
+  async of(user: User, gone: AbortSignal): Promise<Client> {
+    // No event would end this request.
+    gone.throwIfAborted()
     const key = keyOf(user)
     const entry = this.#entries.get(key) ?? this.#begin(key, user)
     entry.idle?.cancel()
     entry.requests++
     gone.addEventListener('abort', () => this.#answered(key, entry), { once: true })
-    entry.access ??= this.#access(entry)
-    const access = await entry.access.catch((error) => {
+    entry.client ??= this.#open(entry)
+    const client = await entry.client.catch((error) => {
       // The next request tries again.
       this.#end(key, entry)
       throw error
     })
     if (entry.isLoginOld) await this.#check(key, entry)
-    return access
+    return client
   }
 
   /** A broker has refused this login, which another one accepted before. */
@@ -97,23 +99,24 @@ export class Clients implements AsyncDisposable {
     if (user.login !== null) this.#refuseManyLogins(user.caller)
     if (this.#entries.size >= USERS_MAX) this.#makeRoom()
     const state = { requests: 0, idle: null, age: null, isLoginOld: false, checking: null }
-    const entry: Entry = { user, mechanism: null, access: null, ...state }
+    const entry: Entry = { user, mechanism: null, client: null, ...state }
     this.#entries.set(key, entry)
     if (user.login !== null) this.#age(key, entry)
     return entry
   }
 
-  #refuseManyLogins(caller: Caller | null): void {
-    const block = (one: Caller | null): string | null => one && blockOf(one.address)
+  #refuseManyLogins(caller: ForwardedCaller | null): void {
+    const block = (one: ForwardedCaller | null): string | null => one && blockOf(one.address)
     const isNew = ({ user, mechanism }: Entry): boolean =>
       user.login !== null && mechanism === null && block(user.caller) === block(caller)
     if (this.#entries.values().filter(isNew).toArray().length < NEW_LOGINS_MAX) return
-    throw new ApiFailure(429, `${NEW_LOGINS_MAX} users log in from this address already: try again`)
+    throw new HttpError(429, `${NEW_LOGINS_MAX} users log in from this address already: try again`)
   }
 
   #makeRoom(): void {
     const left = this.#entries.entries().find(([, { requests }]) => requests === 0)
-    if (left === undefined) throw new ApiFailure(503, `The console serves ${USERS_MAX} users already: try again later`)
+    if (left === undefined)
+      throw new HttpError(503, `The ${this.#service} serves ${USERS_MAX} users already: try again later`)
     this.#end(...left)
   }
 
@@ -158,10 +161,6 @@ export class Clients implements AsyncDisposable {
     void closed(entry)
   }
 
-  async #access(entry: Entry): Promise<Access> {
-    return { client: await this.#open(entry), memory: new ClusterMemory() }
-  }
-
   /** A user may have credentials for one of the mechanisms only. */
   async #open(entry: Entry): Promise<Client> {
     const { user, mechanism: known } = entry
@@ -186,17 +185,18 @@ export class Clients implements AsyncDisposable {
     throw refused
   }
 
-  async #connect({ caller, sasl }: { caller: Caller | null; sasl?: SaslOptions }): Promise<Client> {
+  async #connect({ caller, sasl }: { caller: ForwardedCaller | null; sasl?: SaslOptions }): Promise<Client> {
     const isNamedByCertificate = caller !== null && caller.principal !== null
     // With a login a certificate gives no rights.
     const isCertified = isNamedByCertificate || sasl !== undefined
     return await openClient({
       bootstrap: this.#address.bootstrap,
-      clientId: 'ottla-console',
+      clientId: `ottla-${this.#service}`,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      ...this.#address.clientOptions,
       ports: { network: isCertified ? this.#certifiedNetwork : this.#network },
       ...(sasl && { sasl }),
-      ...(caller && { caller: { told: Buffer.from(caller.told), isRequired: isNamedByCertificate } }),
+      ...(caller && { caller: { told: Buffer.from(caller.signed), isRequired: isNamedByCertificate } }),
     })
   }
 
@@ -208,16 +208,16 @@ export class Clients implements AsyncDisposable {
 }
 
 function keyOf({ login, caller }: User): string {
-  const told = caller === null ? '' : Buffer.from(caller.told).toString('base64')
+  const signed = caller === null ? '' : Buffer.from(caller.signed).toString('base64')
   return createHash('sha256')
-    .update(JSON.stringify([login, told]))
+    .update(JSON.stringify([login, signed]))
     .digest('base64')
 }
 
-async function closed({ access, idle, age }: Entry): Promise<void> {
+async function closed({ client, idle, age }: Entry): Promise<void> {
   idle?.cancel()
   age?.cancel()
-  await access?.then(({ client }) => client[Symbol.asyncDispose]()).catch(() => {})
+  await client?.then((opened) => opened[Symbol.asyncDispose]()).catch(() => {})
 }
 
 /** Connects to the brokers of this process where they listen, not where clients outside of the machine find them. */

@@ -1,21 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ApiFailure } from './http-error.ts'
-import { guard } from './guard.ts'
-import type { ConsoleSettings } from './service-config.ts'
+import { type AccessRules, guard } from './guard.ts'
+import { HttpError } from './http-error.ts'
 
-const OPEN: ConsoleSettings = {
-  readOnly: false,
+const OPEN: AccessRules = {
+  name: 'console',
   token: null,
-  registry: null,
   cluster: { bootstrap: '127.0.0.1:9092', mechanisms: [], tls: null, shortcuts: [] },
 }
 const WITH_TOKEN = { ...OPEN, token: 'secret' }
-const WITH_LOGINS: ConsoleSettings = { ...OPEN, cluster: { ...OPEN.cluster, mechanisms: ['PLAIN'] } }
+const WITH_LOGINS: AccessRules = { ...OPEN, cluster: { ...OPEN.cluster, mechanisms: ['PLAIN'] } }
 
 const basic = (text: string) => ({ authorization: `Basic ${Buffer.from(text).toString('base64')}` })
 
-function statusOf(settings: ConsoleSettings, headers: Record<string, string>, request = {}): number {
+function statusOf(settings: AccessRules, headers: Record<string, string>, request = {}): number {
   try {
     guard(
       {
@@ -31,7 +29,7 @@ function statusOf(settings: ConsoleSettings, headers: Record<string, string>, re
     )
     return 200
   } catch (error) {
-    assert.ok(error instanceof ApiFailure)
+    assert.ok(error instanceof HttpError)
     return error.status
   }
 }

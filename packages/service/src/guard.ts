@@ -1,7 +1,7 @@
 /**
  * Decides whether a request may be answered at all, before anything is done for it:
  *
- * - On a cluster with logins the caller gives one, and the brokers check it. Otherwise the caller gives the console's token. If
+ * - On a cluster with logins the caller gives one, and the brokers check it. Otherwise the caller gives the service's token. If
  *   there is none, only callers on this machine are answered.
  * - A caller whom the certificate that a listener has accepted names needs nothing else.
  * - Where the brokers want a certificate of each client, callers at another address than that of the clients get no answer.
@@ -13,9 +13,8 @@
  * What a logged-in user may do is decided by the brokers, as for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { ApiFailure } from './http-error.ts'
-import type { ConsoleSettings } from './service-config.ts'
-import type { PlainRequest } from '@ottla/server/host/thread-messages.ts'
+import { HttpError } from './http-error.ts'
+import type { ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
 
 /** `localhost` and below it, or an IP address. Nobody can point another name at this machine in these. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
@@ -26,92 +25,112 @@ export interface Login {
   readonly password: string
 }
 
-/** Returns the login to use towards the brokers; null on a cluster without logins. Throws ApiFailure. */
-export function guard(request: PlainRequest, settings: ConsoleSettings): Login | null {
+/** What decides who may use a service at one address. */
+export interface AccessRules {
+  /** Of the service. */
+  readonly name: string
+  /** Callers must give it, unless the cluster has SASL. Null: then only this machine is served. */
+  readonly token: string | null
+  readonly cluster: ClusterAddress
+}
+
+/** For callers at this listener for Kafka clients, or without one at another address. */
+export function rulesAt(
+  { name, settings, cluster, listeners }: ServiceConfig,
+  listener: string | undefined,
+): AccessRules {
+  const own = listener === undefined ? undefined : listeners?.[listener]
+  return { name, token: settings['token'] ?? null, cluster: own ?? cluster }
+}
+
+/** Returns the login to use towards the brokers; null on a cluster without logins. Throws HttpError. */
+export function guard(request: ServiceRequest, rules: AccessRules): Login | null {
+  const { name, token, cluster } = rules
   refuseOtherSites(request)
   if (request.caller != null && request.caller.principal !== null) return null
-  refuseWithoutCertificate(settings)
-  if (settings.cluster.lacksPasswords === true) {
+  refuseWithoutCertificate(rules)
+  if (cluster.lacksPasswords === true) {
     const advice = 'add SCRAM-SHA-512 to sasl.enabled.mechanisms'
-    throw new ApiFailure(403, `The console has no login for the mechanisms of the brokers: ${advice}`)
+    throw new HttpError(403, `The ${name} has no login for the mechanisms of the brokers: ${advice}`)
   }
   const login = basicLogin(request.headers['authorization'])
-  if (settings.cluster.mechanisms.length > 0) {
-    if (login === null) throw new ApiFailure(401, 'Log in with a user of the cluster')
+  if (cluster.mechanisms.length > 0) {
+    if (login === null) throw new HttpError(401, 'Log in with a user of the cluster')
     return login
   }
-  if (settings.token !== null) {
+  if (token !== null) {
     const given = tokenOf(request.headers['authorization']) ?? login?.password
-    if (given !== undefined && given !== '' && isSame(given, settings.token)) return null
-    throw new ApiFailure(401, 'Log in with the token of the console as password, and any name')
+    if (given !== undefined && given !== '' && isSame(given, token)) return null
+    throw new HttpError(401, `Log in with the token of the ${name} as password, and any name`)
   }
   if (!request.isLocal) {
-    const advice = 'set console.token, or give the cluster logins, or open it at 127.0.0.1 on the machine of the broker'
-    throw new ApiFailure(403, `The console is not served to other machines without a login: ${advice}`)
+    const advice = `set ${name}.token, or give the cluster logins, or open it at 127.0.0.1 on the machine of the broker`
+    throw new HttpError(403, `The ${name} is not served to other machines without a login: ${advice}`)
   }
-  refuseForwarded(request.headers)
-  refuseHiddenProxy(request)
-  refuseForeignHost(request.headers['host'] ?? '')
+  refuseForwarded(request.headers, name)
+  refuseHiddenProxy(request, name)
+  refuseForeignHost(request.headers['host'] ?? '', name)
   return null
 }
 
 /** Whether the request is let in only if its token is right, and has one. */
-export function isTokenGiven({ headers }: PlainRequest, { token, cluster }: ConsoleSettings): boolean {
+export function isTokenGiven({ headers }: ServiceRequest, { token, cluster }: AccessRules): boolean {
   return token !== null && cluster.mechanisms.length === 0 && headers['authorization'] !== undefined
 }
 
-function refuseOtherSites({ headers, method, body }: PlainRequest): void {
+function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
   const site = headers['sec-fetch-site']
   // A link from another site to a page is fine. Then the browser navigates, and the other site sees nothing of it.
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
   const isSafe = method === 'GET' || method === 'HEAD'
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !(isNavigation && isSafe)) {
-    throw new ApiFailure(403, 'Another site has sent this request')
+    throw new HttpError(403, 'Another site has sent this request')
   }
   const origin = headers['origin']
   if (site === undefined && origin !== undefined && hostOf(origin) !== headers['host']) {
-    throw new ApiFailure(403, `The site ${origin} has sent this request`)
+    throw new HttpError(403, `The site ${origin} has sent this request`)
   }
   // Browsers send other types from other sites without asking.
   if (!isSafe && body.length > 0 && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
-    throw new ApiFailure(415, 'Send JSON, with the header content-type: application/json')
+    throw new HttpError(415, 'Send JSON, with the header content-type: application/json')
   }
 }
 
 /** A password alone must not lead to a listener that wants a certificate, too. */
-function refuseWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: ConsoleSettings): void {
+function refuseWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
-  throw new ApiFailure(403, `The brokers want a certificate of each client: open ${place} with one in the browser`)
+  throw new HttpError(403, `The brokers want a certificate of each client: open ${place} with one in the browser`)
 }
 
 /** A proxy on this machine makes each caller look as one on this machine. Many proxies say for whom they ask, or that they are one. */
-function refuseForwarded(headers: PlainRequest['headers']): void {
+function refuseForwarded(headers: ServiceRequest['headers'], service: string): void {
   const forwarded = (headers['forwarded'] ?? '').matchAll(/\bfor="?([^",;]+)/gi).map(([, caller]) => caller)
   const callers = [headers['x-forwarded-for'], headers['x-real-ip'], ...forwarded].join(',').split(',')
   const foreign = callers.map((caller) => caller.trim()).find((caller) => caller !== '' && !THIS_MACHINE.test(caller))
   if (foreign === undefined && headers['via'] === undefined) return
-  if (foreign === undefined) throw new ApiFailure(403, 'A proxy has sent this request: set console.token to let it in')
-  throw new ApiFailure(403, `A proxy asks for ${foreign}, which is another machine: set console.token to let it in`)
+  if (foreign === undefined)
+    throw new HttpError(403, `A proxy has sent this request: set ${service}.token to let it in`)
+  throw new HttpError(403, `A proxy asks for ${foreign}, which is another machine: set ${service}.token to let it in`)
 }
 
 /**
  * Other proxies put the address of the broker into the Host header, and say nothing. But a browser tells where it has the page from. Other
  * callers behind such a proxy do not, so this only shows the operator at the first look that the proxy needs the token.
  */
-function refuseHiddenProxy({ headers, url }: PlainRequest): void {
+function refuseHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']
   const page = headers['origin'] ?? headers['referer']
   const isFromOwnPage = site === 'same-origin' || (site === undefined && url.startsWith('/api/'))
   if (!isFromOwnPage || page === undefined || hostOf(page) === headers['host']) return
-  throw new ApiFailure(403, `A proxy for ${hostOf(page)} has sent this request: set console.token to let it in`)
+  throw new HttpError(403, `A proxy for ${hostOf(page)} has sent this request: set ${service}.token to let it in`)
 }
 
-function refuseForeignHost(host: string): void {
+function refuseForeignHost(host: string, service: string): void {
   const name = host.replace(/:\d+$/, '')
   if (LOCAL_NAME.test(name)) return
-  const advice = 'open it by its address or as localhost; for a proxy set console.token'
-  throw new ApiFailure(403, `The console does not answer to the name ${name}: ${advice}`)
+  const advice = `open it by its address or as localhost; for a proxy set ${service}.token`
+  throw new HttpError(403, `The ${service} does not answer to the name ${name}: ${advice}`)
 }
 
 function hostOf(origin: string): string | null {

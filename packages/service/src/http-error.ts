@@ -1,4 +1,4 @@
-/** Errors of the API with their HTTP status, and which status an error of the client library gets. */
+/** Errors of a service with their HTTP status, and which status an error of the client library gets. */
 import { HandshakeError } from '@ottla/base/network/network.ts'
 import {
   AuthenticationError,
@@ -15,10 +15,10 @@ import {
 import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { EncodeError } from '@ottla/protocol/wire.ts'
 
-export class ApiFailure extends Error {
-  override readonly name = 'ApiFailure'
+export class HttpError extends Error {
+  override readonly name = 'HttpError'
   readonly status: number
-  /** Kafka's name of the error, if a broker gave one, or a name that only the console has. */
+  /** Kafka's name of the error, if a broker gave one, or a name that only the service has. */
   readonly code: string | null
 
   /** Of a status of 405: the methods that there are. */
@@ -52,7 +52,7 @@ const STATUS: Readonly<Record<string, number>> = {
   REQUEST_TIMED_OUT: 504,
 }
 
-/** Of errors that no broker has answered. All others are mistakes of the console. */
+/** Of errors that no broker has answered. All others are bugs of the service. */
 const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error, status: number])[] = [
   [RangeError, 400],
   // A number of the caller is too large for Kafka's protocol.
@@ -69,18 +69,18 @@ const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error,
   [DeliveryTimeoutError, 504],
 ]
 
-export function failureOf(error: unknown): ApiFailure {
-  if (error instanceof ApiFailure) return error
+export function httpErrorOf(error: unknown): HttpError {
+  if (error instanceof HttpError) return error
   const cause = error instanceof Error ? error : new Error(String(error))
   if (cause instanceof ProtocolError) {
-    return new ApiFailure(statusOf(cause.error), cause.message, { code: cause.error, cause })
+    return new HttpError(statusOf(cause.error), cause.message, { code: cause.error, cause })
   }
   if (isAboutCertificates(cause)) {
-    const message = `The console and the brokers do not accept each other's certificates: ${cause.message}`
-    return new ApiFailure(502, message, { cause })
+    const message = `The service and the brokers do not accept each other's certificates: ${cause.message}`
+    return new HttpError(502, message, { cause })
   }
   const [, status = 500] = STATUS_OF_KIND.find(([kind]) => cause instanceof kind) ?? []
-  return new ApiFailure(status, cause.message, { cause })
+  return new HttpError(status, cause.message, { cause })
 }
 
 /** Another user or password would not help. */

@@ -1,36 +1,21 @@
-/** What the console must know of the brokers and of its own rules. Plain data: it is copied to the thread of the console. */
-
+/** What a host passes to the runtime of a service. All of it is plain data, because it is copied to the service's thread. */
 import type { ClientTls, TlsIdentity } from '@ottla/base/network/tls/tls-settings.ts'
-import type { MaskRules } from '@ottla/insight/records.ts'
+import type { ClientOptions } from '@ottla/client/client.ts'
 
-export interface ConsoleSettings {
-  /** For callers at an address of the console's own. */
+export interface ServiceConfig {
+  readonly name: string
+  /** By their names without the prefix. `token` is for the guard. */
+  readonly settings: Readonly<Record<string, string>>
+  /** For callers at an address that is no listener for Kafka clients. */
   readonly cluster: ClusterAddress
-  /**
-   * For callers at a listener for clients, by its name: they are the same users there, with the same rights, and the console asks the
-   * brokers at this listener.
-   */
+  /** For callers at a listener for Kafka clients, by its name. Their clients connect to the same listener, as the same users. */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
-  /** Refuse everything that changes something. */
-  readonly readOnly: boolean
-  /** Callers must give it, unless the cluster has logins. Null: then only this machine is served. */
-  readonly token: string | null
-  /** Where the schemas of records are. Without it, records with a schema show as hex. */
-  readonly registry?: RegistryAddress | null
-  readonly masks?: MaskRules
-}
-
-export interface RegistryAddress {
-  readonly url: string
-  /** `USER:PASSWORD`, or null. */
-  readonly login: string | null
-  /** Is sent instead of a login. */
-  readonly token?: string | null
 }
 
 export interface ClusterAddress {
   /** HOST:PORT, separated by commas. */
   readonly bootstrap: string
+  readonly clientOptions?: Pick<ClientOptions, 'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs'>
   /** What the listener accepts, the preferred one first. Empty: it has no logins, or only others. */
   readonly mechanisms: readonly SaslMechanism[]
   /** Users who have a password for PLAIN. Another mechanism would refuse it, and the log would have a wrong login. */
@@ -55,8 +40,34 @@ export interface ClusterAddress {
 
 export type SaslMechanism = 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
 
-/** What holds for callers at this listener; without one for those at an address of the console's own. */
-export function settingsAt(settings: ConsoleSettings, listener: string | undefined): ConsoleSettings {
-  const cluster = listener === undefined ? undefined : settings.listeners?.[listener]
-  return cluster === undefined ? settings : { ...settings, cluster }
+export interface ServiceRequest {
+  readonly method: string
+  /** Path and query, without the path of the service. */
+  readonly url: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly isLocal: boolean
+  readonly body: Uint8Array<ArrayBuffer>
+  /** Answer only whether the brokers accept the credentials: the body has not been read yet. */
+  readonly isLoginOnly?: boolean
+  /** The listener for Kafka clients at which the request has arrived, if any. */
+  readonly listener?: string
+  /** Missing: the brokers see the address of this machine. */
+  readonly caller?: ForwardedCaller
+}
+
+/** A caller on whose behalf a client connects, so that the brokers see the caller's address and certificate. */
+export interface ForwardedCaller {
+  readonly address: string
+  /** From its certificate, for example `User:CN=ann`. Null: it authenticates with SASL, or not at all. */
+  readonly principal: string | null
+  /** Both, signed by the broker that hosts the service. */
+  readonly signed: Uint8Array
+}
+
+/** The bytes that brokers have received and sent since they started. Kafka's protocol does not report them. */
+export interface Traffic {
+  /** How many brokers were counted. */
+  readonly brokers: number
+  readonly inBytes: number
+  readonly outBytes: number
 }

@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { begun } from '@ottla/console/server/api/router.ts'
+import { streamResponse } from './stream-response.ts'
 
-test('lines that nobody reads end with their answer', async () => {
-  let isEnded = false
+test('a stream computes no part before it is read, and ends its source when it is cancelled', async () => {
+  const steps: string[] = []
   async function* lines() {
     try {
       yield 'first'
+      steps.push('computed')
       yield 'second'
     } finally {
-      isEnded = true
+      steps.push('ended')
     }
   }
-  assert.deepEqual(await Array.fromAsync(await begun(lines())), ['first', 'second'])
-  isEnded = false
-  const unread = (await begun(lines()))[Symbol.asyncIterator]()
-  await unread.return!()
-  assert.equal(isEnded, true)
+  assert.equal(await (await streamResponse(lines(), 'text/plain')).text(), 'firstsecond')
+  assert.deepEqual(steps.splice(0), ['computed', 'ended'])
+  await (await streamResponse(lines(), 'text/plain')).body!.cancel()
+  assert.deepEqual(steps, ['ended'])
 })

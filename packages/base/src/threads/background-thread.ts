@@ -13,7 +13,7 @@ export interface BackgroundThreadOptions {
   /** Copied to the thread, except SharedArrayBuffers, which are shared. */
   readonly data: unknown
   readonly onMessage: (message: unknown) => void
-  /** The thread has thrown this error and has ended. */
+  /** The thread has ended by itself: it has thrown this error, or has exited. Called at most once. */
   readonly onFailure: (error: Error) => void
 }
 

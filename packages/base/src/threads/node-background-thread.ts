@@ -14,13 +14,21 @@ class NodeBackgroundThreads implements BackgroundThreads {
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
     const worker = new Worker(module, { workerData: options.data, execArgv })
     worker.on('message', options.onMessage)
-    worker.on('error', options.onFailure)
+    let hasEnded = false
+    const fail = (error: Error): void => {
+      if (!hasEnded) options.onFailure(error)
+      hasEnded = true
+    }
+    worker.on('error', fail)
+    // `process.exit` in a thread ends only that thread, and without an error.
+    worker.on('exit', (code) => fail(new Error(`The thread has exited with code ${code}`)))
     // After the listeners, because a listener for messages keeps the process alive again.
     worker.unref()
     return {
       post: (message) => worker.postMessage(message),
       keepProcess: () => worker.ref(),
       async [Symbol.asyncDispose]() {
+        hasEnded = true
         await worker.terminate()
       },
     }

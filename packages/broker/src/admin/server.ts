@@ -1,6 +1,6 @@
 /**
  * The operator's HTTP endpoint: `/live` (the process answers), `/ready` (the broker serves clients: 200, else 503) and
- * `/metrics`. Other paths are handed to the console, if there is one. Measures the event loop as long as it is open.
+ * `/metrics`. Its owner may answer other paths. Measures the event loop as long as it is open.
  */
 import { type HttpAnswer, type HttpHandler, HttpServer } from '@ottla/base/network/http-server.ts'
 import type { ServerTls } from '@ottla/base/network/tls/tls-settings.ts'
@@ -20,8 +20,9 @@ export interface AdminOptions {
   readonly certificates?: () => ServerTls
   readonly clock: Clock
   readonly timers: Timers
-  /** Answers all other paths. */
-  readonly console?: HttpHandler
+  readonly otherPaths?: HttpHandler
+  /** Is added to /metrics. */
+  readonly otherMetrics?: () => Promise<string>
   readonly isReady: () => boolean
   readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
   /** Whether the metrics have a series for each partition. */
@@ -45,11 +46,14 @@ export class AdminServer implements AsyncDisposable {
     const topics = new TopicMetrics({ ...sources, clock, byPartition })
     const shown = { ...sources, loopDelay, longestTurnMs: () => turns.takeMs(), process: processFigures }
     const texts = new SlicedTexts(options)
-    const metrics = () => texts.read(allMetrics(shown, topics, byPartition()))
-    const { host, port, isReady, certificates, console = onlyPages } = options
+    const metrics = async function* () {
+      yield* texts.read(allMetrics(shown, topics, byPartition()))
+      if (options.otherMetrics !== undefined) yield await options.otherMetrics()
+    }
+    const { host, port, isReady, certificates, otherPaths = onlyPages } = options
     const answer: HttpHandler = (request) => {
       const page = pageOf(request.url.split('?', 1)[0]!, { isReady, metrics })
-      if (page === null) return console(request)
+      if (page === null) return otherPaths(request)
       return request.method === 'GET' || request.method === 'HEAD' ? page() : METHOD_NOT_ALLOWED
     }
     const server = stack.use(

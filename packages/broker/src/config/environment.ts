@@ -22,16 +22,18 @@ export interface EnvironmentSettings {
 /** Shorter names may be near to a setting by chance. */
 const LONG = 10
 
-export function settingsFromEnvironment(environment: {
-  readonly [name: string]: string | undefined
-}): EnvironmentSettings {
+/** `foreignSettings` are the names of further settings. */
+export function settingsFromEnvironment(
+  environment: { readonly [name: string]: string | undefined },
+  foreignSettings: readonly string[] = [],
+): EnvironmentSettings {
   const settings: Record<string, string> = {}
   const others: string[] = []
   const misspelt = new Map<string, string>()
   for (const [name, text] of Object.entries(environment)) {
     if (text === undefined || !name.startsWith(PREFIX)) continue
     const key = keyOf(name)
-    if (BROKER_KEYS.has(key) || isKnownBesides(key)) settings[key] = text
+    if (BROKER_KEYS.has(key) || isKnownBesides(key) || foreignSettings.includes(key)) settings[key] = text
     else {
       const meant = meantBy(key)
       if (meant === undefined) others.push(name)

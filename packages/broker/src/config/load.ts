@@ -43,6 +43,8 @@ export interface ConfigSources {
   readonly hasOtherListeners?: boolean
   /** Whether the HTTP endpoint uses the certificates of the settings. */
   readonly hasHttps?: boolean
+  /** Names of further settings, which are accepted unchecked. */
+  readonly foreignSettings?: readonly string[]
 }
 
 export interface LoadedConfig {
@@ -73,7 +75,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const problems: string[] = []
   const texts = gather(sources, problems)
   problems.push(...notLookedUp(texts))
-  const written = checkValues(texts, problems)
+  const written = checkValues(texts, sources.foreignSettings ?? [], problems)
   const listeners = resolveListeners(
     {
       listeners: textOf(written, 'listeners')!,
@@ -148,15 +150,15 @@ function entriesOf(file: { name: string; text: string }, problems: string[]): Re
 }
 
 /** Valid values in their canonical form. Errors are added to `problems`. */
-function checkValues(texts: Texts, problems: string[]): Map<string, string> {
+function checkValues(texts: Texts, foreign: readonly string[], problems: string[]): Map<string, string> {
   const written = new Map<string, string>()
   for (const [name, { text: untrimmed, where }] of texts) {
     // In Java's format, spaces at the end of a line belong to the value. Kafka removes them for every type.
     const text = untrimmed.trim()
     const key = BROKER_KEYS.get(name)
     if (key === undefined) {
-      if (isKnownBesides(name)) written.set(name, text)
-      else problems.push(unknownKey(name, where))
+      if (isKnownBesides(name) || foreign.includes(name)) written.set(name, text)
+      else problems.push(unknownKey(name, where, foreign))
       continue
     }
     const wrong = violation(key, text)
@@ -185,8 +187,8 @@ function notLookedUp(texts: Texts): string[] {
 /** Each setting of Kafka begins so, and no line of a key or a token does. */
 const LIKE_SETTING = /^[a-z][a-z\d_-]*(\.[\w-]+)*$/
 
-function unknownKey(name: string, where: string): string {
-  const meant = nearest(name, BROKER_KEYS.keys())
+function unknownKey(name: string, where: string, foreign: readonly string[]): string {
+  const meant = nearest(name, [...BROKER_KEYS.keys(), ...foreign])
   // A private key whose lines lack the backslashes would be in the log otherwise.
   if (where !== '' && meant === null && !LIKE_SETTING.test(name)) {
     return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the line before, end that line with a backslash`

@@ -15,5 +15,7 @@ export function isSecret(name: string, value: string): boolean {
   if (hasPassword(value)) return true
   if (name === 'metadata.store') return false
   const key = BROKER_KEYS.get(name.replace(OF_LISTENER, ''))
-  return key?.sensitive === true && !PUBLIC.includes(key.name)
+  // The broker has no definition of the settings of services.
+  if (key === undefined) return /\.(token|password)$/.test(name)
+  return key.sensitive === true && !PUBLIC.includes(key.name)
 }

@@ -59,10 +59,10 @@ export class BrokerListeners implements AsyncDisposable {
   async open(
     requests: RequestDispatcher,
     {
-      browsers,
+      services,
       frames,
       replyBytes,
-    }: { readonly frames: ByteBudget } & Pick<ListenerOptions, 'replyBytes'> & Pick<StartOptions, 'browsers'>,
+    }: { readonly frames: ByteBudget } & Pick<ListenerOptions, 'replyBytes'> & Pick<StartOptions, 'services'>,
   ): Promise<void> {
     const { ports, config, limits, authorizer } = this.#options
     const { network, clock, timers, logger } = ports
@@ -84,7 +84,7 @@ export class BrokerListeners implements AsyncDisposable {
         limits,
         requests,
         ...memory,
-        ...(browsers && { http: (request) => browsers(request, wanted.name) }),
+        ...(services && { http: (request) => services.answer(request, wanted.name) }),
         pool,
         turn,
         clock,

@@ -39,7 +39,7 @@ export async function startServing(
   const parts = await assemble(storage, { ports, life })
   if (users.length > 0) await addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher })
   await listen(parts, options)
-  const httpPort = options.http === undefined ? null : await serveHttp(options.http, parts)
+  const httpPort = options.http === undefined ? null : await serveHttp(options, parts)
   const registration = await life.step(register(parts))
   await openLogs(parts)
   await beginGeneration(parts)
@@ -64,11 +64,11 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
 }
 
 /** Binds early, so that an address that is in use fails the start at once. */
-async function listen(parts: Assembly, { browsers }: StartOptions): Promise<void> {
+async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
   const { ports, life, current, listeners, requests, frames, replyBytes } = parts
   current.giveTo(parts.withoutLogs)
   life.parts.use(listeners)
-  await listeners.open(requests, { frames, replyBytes, ...(browsers && { browsers }) })
+  await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
     ports.logger.info('This process has little memory, so clients can use less than usual, in bytes', {
@@ -85,16 +85,17 @@ async function listen(parts: Assembly, { browsers }: StartOptions): Promise<void
 }
 
 /** Returns the port. */
-async function serveHttp(http: NonNullable<StartOptions['http']>, parts: Assembly): Promise<number> {
+async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
   // Loaded only here: most embedded brokers have no such endpoint.
   const { AdminServer } = await import('../admin/server.ts')
   const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
-  const { host, port, tls, console } = http
+  const { host, port, tls, console: handler } = http!
   const server = await AdminServer.open({
     ...ports,
     host,
     port,
-    ...(console && { console }),
+    ...(services && { otherPaths: (request) => services.answer(request), otherMetrics: () => services.metrics() }),
+    ...(handler && { otherPaths: handler }),
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => life.isServing,
     byPartition: () => current.config.boolean('metrics.partitions'),

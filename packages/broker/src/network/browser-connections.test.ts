@@ -29,8 +29,10 @@ const echo = async ({ method }: { method: string }, listener: string) => {
   return { status: 200, contentType: 'text/plain', body: `${method} at ${listener}` }
 }
 
+const answering = <Answer>(answer: Answer) => ({ answer, metrics: async () => '' })
+
 test('a browser is answered on the port of Kafka clients, however its first bytes arrive', async () => {
-  await using broker = await memoryBroker({ browsers: echo })
+  await using broker = await memoryBroker({ services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
   for (const method of ['GET', 'POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH']) {
     const request = `${method} / HTTP/1.0\r\n\r\n`
@@ -42,12 +44,12 @@ test('a browser is answered on the port of Kafka clients, however its first byte
 
 test('a browser is answered where requests may have any size', async () => {
   const settings = { 'socket.request.max.bytes': '2147483647' }
-  await using broker = await memoryBroker({ settings, browsers: echo })
+  await using broker = await memoryBroker({ settings, services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
 })
 
 test('a connection that has begun as one of a Kafka client gets no answer to an HTTP request', async () => {
-  await using broker = await memoryBroker({ browsers: echo })
+  await using broker = await memoryBroker({ services: answering(echo) })
   const apiVersions = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])
   const heard = await talk(broker.port, [apiVersions, 'GET / HTTP/1.0\r\n\r\n'])
   assert.ok(heard.length > 0)
@@ -61,7 +63,7 @@ test('without a console a browser learns what the port is', async () => {
 })
 
 test('browsers count in the limits for connections until they leave', async () => {
-  await using broker = await memoryBroker({ settings: { 'max.connections': '1' }, browsers: echo })
+  await using broker = await memoryBroker({ settings: { 'max.connections': '1' }, services: answering(echo) })
   const connection = await network.connect({ host: '127.0.0.1', port: broker.port, timeoutMs: 10_000 })
   const [answered, closed] = [deferred<void>(), deferred<void>()]
   connection.handlers = { onData: () => answered.resolve(), onClose: () => closed.resolve() }
@@ -81,7 +83,7 @@ test('the stop of a broker does not wait for pages that are open', { timeout: 20
     await deferred<void>().promise
   }
   const answer = async () => ({ status: 200, contentType: 'text/plain', body: endless() })
-  const broker = await memoryBroker({ browsers: answer })
+  const broker = await memoryBroker({ services: answering(answer) })
   const page = talk(broker.port, ['GET / HTTP/1.0\r\n\r\n'])
   await begun.promise
   await broker[Symbol.asyncDispose]()

@@ -1,6 +1,6 @@
 /**
- * Connections of browsers and scripts at a listener for Kafka clients. Such a connection begins with an HTTP request, and the console
- * answers it. Where there is no console, one short answer says what this port is. Node's HTTP server is loaded with the first of them.
+ * Connections of browsers and scripts at a listener for Kafka clients. Such a connection begins with an HTTP request, and a service
+ * of `ottla start` answers it. Without services, one short answer says what this port is. Node's HTTP server is loaded with the first of them.
  */
 import type { HttpConnections } from '@ottla/base/network/http-connections.ts'
 import type { HttpHandler } from '@ottla/base/network/http-server.ts'
@@ -33,7 +33,7 @@ export class BrowserConnections implements Disposable {
   readonly #open = new Set<Socket>()
   #http: Promise<HttpConnections> | null = null
 
-  /** A text instead of the console says why there is none. */
+  /** A text instead of a handler says why there is none. */
   constructor(answer: HttpHandler | string) {
     this.#answer = answer
   }

@@ -8,7 +8,7 @@ import { configFor, type StartOptions } from '../start-options.ts'
 
 export type { Broker }
 
-export function memoryBroker(options: Pick<StartOptions, 'settings' | 'http' | 'browsers'> = {}): Promise<Broker> {
+export function memoryBroker(options: Pick<StartOptions, 'settings' | 'http' | 'services'> = {}): Promise<Broker> {
   return Broker.start({ storage: 'memory', port: 0, ...options })
 }
 

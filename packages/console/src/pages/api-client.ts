@@ -4,7 +4,7 @@ import { type ApiRequest, askApi } from './browser.ts'
 import { apiPath } from './console-context.ts'
 
 /** The server has refused a request, or has not answered. The message is for people. */
-export class ApiFailure extends Error {
+export class HttpError extends Error {
   /** 0: no answer. */
   readonly status: number
   readonly code: string | null
@@ -16,8 +16,8 @@ export class ApiFailure extends Error {
   }
 }
 
-export function noAnswer(): ApiFailure {
-  return new ApiFailure('', { status: 0, code: null })
+export function noAnswer(): HttpError {
+  return new HttpError('', { status: 0, code: null })
 }
 
 export async function askJson<T>(path: string, request: ApiRequest = {}): Promise<T> {
@@ -48,7 +48,7 @@ async function answered(path: string, request: ApiRequest): Promise<Response> {
   })
   if (response.ok) return response
   const { message, code } = await response.json().catch((): ApiError => ({ message: response.statusText }))
-  throw new ApiFailure(message, { status: response.status, code: code ?? null })
+  throw new HttpError(message, { status: response.status, code: code ?? null })
 }
 
 /** Searches the records of a topic, or goes on with a search. */

@@ -3,7 +3,7 @@
  */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { ApiFailure } from './api-client.ts'
+import { HttpError } from './api-client.ts'
 import { useConsole } from './console-context.ts'
 import { Code, Dialog, Failure } from './parts.ts'
 
@@ -25,7 +25,7 @@ export interface ChangeDialogProps {
 export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
   const { t, say } = useConsole()
   const [running, setRunning] = useState(false)
-  const [failure, setFailure] = useState<ApiFailure | null>(null)
+  const [failure, setFailure] = useState<HttpError | null>(null)
   const { ready = true, loses = false, onClose } = props
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
@@ -34,7 +34,7 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
       say(await props.run())
       onClose()
     } catch (error) {
-      setFailure(error instanceof ApiFailure ? error : new ApiFailure(String(error), { status: 0, code: null }))
+      setFailure(error instanceof HttpError ? error : new HttpError(String(error), { status: 0, code: null }))
       setRunning(false)
     }
   }

@@ -1,6 +1,6 @@
 /** Loads what a page shows, and loads it again while the page can be seen. */
 import { useCallback, useEffect, useState } from 'preact/hooks'
-import { ApiFailure, askJson, noAnswer } from './api-client.ts'
+import { askJson, HttpError, noAnswer } from './api-client.ts'
 import { after, nowMs } from './browser.ts'
 import { useConsole } from './console-context.ts'
 
@@ -21,7 +21,7 @@ const NAMES_MAX = 100
 export interface Loaded<T> {
   /** The last answer. It stays while later requests fail, unless there is no such thing any more, or the rights for it are gone. */
   readonly data: T | null
-  readonly failure: ApiFailure | null
+  readonly failure: HttpError | null
   /** When the last answer came. Null before the first. */
   readonly atMs: number | null
   reload(): void
@@ -30,7 +30,7 @@ export interface Loaded<T> {
 interface Answer<T> {
   readonly path: string | null
   readonly data: T | null
-  readonly failure: ApiFailure | null
+  readonly failure: HttpError | null
   readonly atMs: number | null
 }
 
@@ -43,7 +43,7 @@ export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
     if (path === null) return
     const leaving = new AbortController()
     let cancel = () => {}
-    const fail = (failure: ApiFailure): void => {
+    const fail = (failure: HttpError): void => {
       const isGone = GONE.includes(failure.status)
       if (isGone) answers.delete(path)
       setAnswer((last) => {
@@ -59,7 +59,7 @@ export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
         setAnswer({ path, data, failure: null, atMs: nowMs() })
       } catch (error) {
         if (leaving.signal.aborted) return
-        const failure = error instanceof ApiFailure ? error : new ApiFailure(String(error), { status: 0, code: null })
+        const failure = error instanceof HttpError ? error : new HttpError(String(error), { status: 0, code: null })
         fail(failure)
         if (failure.status === 0) againMs ||= AGAIN_MS
         if (failure.status === NO_LOGIN) againMs = 0
@@ -172,7 +172,7 @@ export function useFigures<T extends Named>(path: string): [ReadonlyMap<string, 
     const load = async (): Promise<void> => {
       const query = new URLSearchParams(names.split('\n').map((name) => ['name', name]))
       const request = askJson<readonly T[]>(`${path}?${query}`, { signal: leaving.signal })
-      const found = await request.catch((error: Partial<ApiFailure>): readonly T[] | null => {
+      const found = await request.catch((error: Partial<HttpError>): readonly T[] | null => {
         return error.status === NO_LOGIN ? null : []
       })
       if (leaving.signal.aborted || found === null) return

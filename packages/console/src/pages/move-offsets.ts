@@ -2,7 +2,7 @@
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { Group, OffsetMove, OffsetPlan } from '../api.ts'
-import { ApiFailure, askJson } from './api-client.ts'
+import { askJson, HttpError } from './api-client.ts'
 import { after, isoTime, LAST_INPUT_TIME, nowMs, timeOfInput } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
@@ -142,7 +142,7 @@ function moveOf({ topic, partition, target, time, offset }: Draft, isUtc: boolea
 
 interface PlanState {
   readonly plan: OffsetPlan | null
-  readonly failure: ApiFailure | null
+  readonly failure: HttpError | null
 }
 
 interface ShownPlan extends PlanState {
@@ -164,7 +164,7 @@ function usePlan(group: string, move: OffsetMove | null): ShownPlan {
         const plan = await askJson<OffsetPlan>(apiPath('groups', group, 'offsets', 'plan'), request)
         if (!leaving.signal.aborted) setState({ of: body, plan, failure: null })
       } catch (error) {
-        if (!leaving.signal.aborted && error instanceof ApiFailure) setState({ of: body, plan: null, failure: error })
+        if (!leaving.signal.aborted && error instanceof HttpError) setState({ of: body, plan: null, failure: error })
       }
     }
     const cancel = after(TYPING_PAUSE_MS, () => void ask())

@@ -2,7 +2,7 @@
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterOverview, GroupSummary, GroupsBehind, MirrorSummary, Problem, TopicSummary } from '../api.ts'
-import { ApiFailure } from './api-client.ts'
+import { HttpError } from './api-client.ts'
 import { Connect } from './connect.ts'
 import { addressOf, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
@@ -57,7 +57,7 @@ export function OverviewPage(): JSX.Element | null {
 interface HealthProps {
   readonly problems: readonly Problem[]
   /** Null while the first answer is awaited. */
-  readonly groups: GroupsBehind | ApiFailure | null
+  readonly groups: GroupsBehind | HttpError | null
 }
 
 /** All is well if everything was asked, and has answered. */
@@ -101,7 +101,7 @@ function Health({ problems, groups }: HealthProps): JSX.Element {
 /** Null if all groups keep up. */
 function doubtOf(groups: HealthProps['groups'], t: Texts): string | null {
   if (groups === null) return t.groupsAsked
-  if (groups instanceof ApiFailure) return t.groupsSilent
+  if (groups instanceof HttpError) return t.groupsSilent
   const { behind, counted, total } = groups
   if (behind > 0) return t.groupsLate(behind)
   return counted < total ? t.groupsCounted(counted, total) : null

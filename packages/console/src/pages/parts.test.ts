@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ApiFailure } from './api-client.ts'
+import { HttpError } from './api-client.ts'
 import { failureText } from './parts.ts'
 import { problemText } from './problem-text.ts'
 import { english } from './texts-en.ts'
 import { chinese } from './texts-zh.ts'
 
 test('what the server says in English is said in the language of the page, where it has a code', () => {
-  const refused = new ApiFailure('Not authorized to read "a"', { status: 403, code: 'TOPIC_AUTHORIZATION_FAILED' })
+  const refused = new HttpError('Not authorized to read "a"', { status: 403, code: 'TOPIC_AUTHORIZATION_FAILED' })
   assert.equal(failureText(refused, english), 'Not authorized to read "a" (TOPIC_AUTHORIZATION_FAILED)')
   assert.equal(failureText(refused, chinese), '你没有访问此主题的权限。 (TOPIC_AUTHORIZATION_FAILED)')
   const texts = { message: 'Broker 2 cannot be reached.', advice: 'Start it.', page: null, severity: 'error' } as const

@@ -1,7 +1,7 @@
 /** Small parts that every page uses. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useId, useRef, useState } from 'preact/hooks'
-import type { ApiFailure } from './api-client.ts'
+import type { HttpError } from './api-client.ts'
 import { after, copyText } from './browser.ts'
 import { useConsole } from './console-context.ts'
 import type { Texts } from './texts-en.ts'
@@ -78,7 +78,7 @@ export function Code({ text, label }: { text: string; label?: string }): JSX.Ele
   )
 }
 
-export function Failure({ failure, retry }: { failure: ApiFailure; retry?: () => void }): JSX.Element {
+export function Failure({ failure, retry }: { failure: HttpError; retry?: () => void }): JSX.Element {
   const { t } = useConsole()
   return h(
     'p',
@@ -90,7 +90,7 @@ export function Failure({ failure, retry }: { failure: ApiFailure; retry?: () =>
   )
 }
 
-export function failureText({ message, status, code }: ApiFailure, t: Pick<Texts, 'noAnswer' | 'errors'>): string {
+export function failureText({ message, status, code }: HttpError, t: Pick<Texts, 'noAnswer' | 'errors'>): string {
   if (status === 0 && message === '') return t.noAnswer
   if (code === null) return message
   const text = t.errors[code] ?? message
@@ -98,7 +98,7 @@ export function failureText({ message, status, code }: ApiFailure, t: Pick<Texts
 }
 
 /** What a page shows instead of a list: `null` while the first answer is awaited. */
-export function Waiting({ failure, retry }: { failure: ApiFailure | null; retry: () => void }): JSX.Element {
+export function Waiting({ failure, retry }: { failure: HttpError | null; retry: () => void }): JSX.Element {
   const { t } = useConsole()
   if (failure !== null) return h(Failure, { failure, retry })
   return h('p', { class: 'waiting' }, t.loading)

@@ -1,7 +1,7 @@
 /** Runs the search of a page: takes its lines as they come, stops it, and goes on where it ended. */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts'
-import { ApiFailure, askLines, askRecords, noAnswer } from './api-client.ts'
+import { askLines, askRecords, HttpError, noAnswer } from './api-client.ts'
 import { after } from './browser.ts'
 import { apiPath } from './console-context.ts'
 import { useAway, whenVisible } from './data.ts'
@@ -23,7 +23,7 @@ export interface SearchState {
     readonly message?: string
     readonly cursor: string | null
   } | null
-  readonly failure: ApiFailure | null
+  readonly failure: HttpError | null
 }
 
 export interface RecordSearch extends SearchState {
@@ -136,7 +136,7 @@ export interface LiveView {
   readonly isPaused: boolean
   /** Records that the server left out, or that were too many for the pause. */
   readonly skipped: number
-  readonly failure: ApiFailure | null
+  readonly failure: HttpError | null
   pause(isPaused: boolean): void
 }
 
@@ -157,7 +157,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
   const [drawn, setDrawn] = useState({ rows: [] as readonly RecordRow[], waiting: 0, skipped: 0 })
   const [isPaused, setPaused] = useState(false)
   const [isOpen, setOpen] = useState(false)
-  const [failure, setFailure] = useState<ApiFailure | null>(null)
+  const [failure, setFailure] = useState<HttpError | null>(null)
   const [round, setRound] = useState(0)
   const came = useRef<{ rows: RecordRow[]; skipped: number }>({ rows: [], skipped: 0 })
   const isClosed = useClosing(isPaused)
@@ -242,7 +242,7 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
     for (const line of lines) {
       if (line.type === 'record') now.rows.push(line)
       if (line.type === 'end' && line.reason === 'error')
-        throw new ApiFailure(line.message ?? '', { status: 500, code: null })
+        throw new HttpError(line.message ?? '', { status: 500, code: null })
       if (line.type !== 'progress') continue
       now.skipped += (line.skipped ?? 0) - skippedBefore
       skippedBefore = line.skipped ?? 0
@@ -264,8 +264,8 @@ export function newestRows(live: readonly RecordRow[], found: readonly RecordRow
   return [...live, ...found.filter((row) => !known.has(placeName(row)))].slice(0, LIVE_ROWS_MAX)
 }
 
-function asFailure(error: unknown): ApiFailure {
-  if (error instanceof ApiFailure) return error
+function asFailure(error: unknown): HttpError {
+  if (error instanceof HttpError) return error
   // The browser's word for a connection that has ended in the middle of an answer.
-  return new ApiFailure(error instanceof TypeError ? '' : String(error), { status: 0, code: null })
+  return new HttpError(error instanceof TypeError ? '' : String(error), { status: 0, code: null })
 }

@@ -2,7 +2,7 @@
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { NewRecord, RecordRow, SearchEnd, Topic } from '../api.ts'
-import { ApiFailure, askJson, askRecords, noAnswer } from './api-client.ts'
+import { askJson, askRecords, HttpError, noAnswer } from './api-client.ts'
 import { nowMs, rememberedList, rememberList } from './browser.ts'
 import { ChangeDialog } from './change-dialog.ts'
 import { apiPath, useConsole } from './console-context.ts'
@@ -60,8 +60,8 @@ export function SendAllDialog({ topic, partitions, search, asked, onClose }: Sen
         }
       }
     } catch (error) {
-      const { message, status, code } = error as ApiFailure
-      throw new ApiFailure(`${t.sentSoFar(sent, wanted.length)} ${message || t.noAnswer}`, { status, code })
+      const { message, status, code } = error as HttpError
+      throw new HttpError(`${t.sentSoFar(sent, wanted.length)} ${message || t.noAnswer}`, { status, code })
     } finally {
       if (sent > 0) rememberSent(topic, target, names)
     }
@@ -119,8 +119,8 @@ async function allFound({ topic, asked, t }: { topic: string; asked: string; t: 
       end ??= some.find((line) => line.type === 'end') ?? null
     }
     if (end === null) throw noAnswer()
-    if (end.reason === 'error') throw new ApiFailure(end.message ?? t.ends.error, { status: 500, code: null })
-    if (found.length > RECORDS_MAX) throw new ApiFailure(t.tooManyToSend(RECORDS_MAX), { status: 400, code: null })
+    if (end.reason === 'error') throw new HttpError(end.message ?? t.ends.error, { status: 500, code: null })
+    if (found.length > RECORDS_MAX) throw new HttpError(t.tooManyToSend(RECORDS_MAX), { status: 400, code: null })
     cursor = end.cursor
     if (cursor === null) return found
   }

@@ -105,7 +105,7 @@ test('certificates that do not fit are no reason to ask for a password', async (
 
 test('in read-only mode nothing changes, and a plan is still possible', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  await using console = new TestConsole(broker.bootstrap, { readOnly: true })
+  await using console = new TestConsole(broker.bootstrap, { settings: { 'read.only': 'true' } })
   assert.equal((await console.ask('/api/v1/topics', { body: { name: 'a' } })).status, 403)
   assert.equal((await console.ask('/api/v1/topics/a', { method: 'DELETE' })).status, 403)
   assert.equal((await console.ask('/api/v1/topics/a/records', { body: { key: null, value: null } })).status, 403)

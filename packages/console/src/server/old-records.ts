@@ -2,8 +2,8 @@
 import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { Access } from '@ottla/insight/cluster.ts'
+import { HttpError, orThrow } from '@ottla/service/service.ts'
 import type { DeletionPlan } from '../api.ts'
-import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 
 /** Deletes nothing. A partition keeps all records from the first one on that is at least as new as the time. */
@@ -24,12 +24,12 @@ export async function planDeletion(client: Client, topic: string, beforeMs: numb
 /** Deletes what the plan says, and nothing that has come since. */
 export async function carryOutDeletion(client: Client, topic: string, body: unknown): Promise<void> {
   const { plan } = objectOf(body)
-  if (!Array.isArray(plan)) throw new ApiFailure(400, '"plan" has to be a list')
+  if (!Array.isArray(plan)) throw new HttpError(400, '"plan" has to be a list')
   const deletions = plan.map((value: unknown) => {
     const row = objectOf(value)
     const [partition, beforeOffset] = [wholeIn(row, 'partition'), wholeIn(row, 'before')]
     if (partition === undefined || beforeOffset === undefined || beforeOffset < 0)
-      throw new ApiFailure(400, 'A row of a plan has "partition" and "before"')
+      throw new HttpError(400, 'A row of a plan has "partition" and "before"')
     return { topic, partition, beforeOffset }
   })
   for (const outcome of await deleteRecords(client, deletions)) orThrow(outcome)

@@ -1,8 +1,10 @@
-/** For tests: the console's server without its thread, and requests as a page sends them. */
+/** For tests: the console without its thread, and requests as a page sends them. */
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { ConsoleServer } from '../service.ts'
-import type { ConsoleSettings } from '@ottla/service/service-config.ts'
+import type { ClusterAddress, ServiceConfig } from '@ottla/service/host.ts'
+import { ServiceRuntime } from '@ottla/service/runtime.ts'
+import { consoleService } from '../service.ts'
 
 export interface Reply {
   readonly status: number
@@ -19,18 +21,21 @@ interface Sent {
 }
 
 export class TestConsole implements AsyncDisposable {
-  readonly #server: ConsoleServer
+  readonly #runtime: Promise<ServiceRuntime>
 
   constructor(
     bootstrap: string,
-    settings: Partial<Omit<ConsoleSettings, 'cluster'>> & Partial<ConsoleSettings['cluster']> = {},
+    { settings = {}, ...given }: Partial<ClusterAddress & Pick<ServiceConfig, 'settings'>> = {},
   ) {
-    const { readOnly = false, token = null, registry = null, masks, mechanisms = [], tls = null } = settings
-    const cluster = { bootstrap, mechanisms, tls, shortcuts: [] }
-    const all = { ...(masks === undefined ? {} : { masks }), readOnly, token, registry, cluster }
+    const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [], ...given }
     // This time stands still: a schema registry is never too slow.
     const time = new FakeTime()
-    this.#server = new ConsoleServer(all, { clock: time, timers: time })
+    const ports = { logger: new MemoryLogger(), traffic: async () => null }
+    this.#runtime = ServiceRuntime.open(
+      consoleService({ clock: time, timers: time }),
+      { name: 'console', settings, cluster },
+      ports,
+    )
   }
 
   async answer(path: string, { method, body, headers = {}, isLocal = true, gone }: Sent = {}): Promise<HttpAnswer> {
@@ -43,7 +48,7 @@ export class TestConsole implements AsyncDisposable {
       isLocal,
       body: bytes,
     }
-    return await this.#server.answer(request, gone ?? new AbortController().signal)
+    return await (await this.#runtime).answer(request, gone ?? new AbortController().signal)
   }
 
   async ask(path: string, sent: Sent = {}): Promise<Reply> {
@@ -51,7 +56,7 @@ export class TestConsole implements AsyncDisposable {
     if (typeof body === 'string') return { status, headers, text: body }
     if (body instanceof Uint8Array) return { status, headers, text: Buffer.from(body).toString() }
     let text = ''
-    for await (const part of body) text += part.toString()
+    for await (const part of body) text += Buffer.from(part).toString()
     return { status, headers, text }
   }
 
@@ -72,6 +77,6 @@ export class TestConsole implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#server[Symbol.asyncDispose]()
+    await (await this.#runtime)[Symbol.asyncDispose]()
   }
 }

@@ -6,8 +6,9 @@ import { selfSigned } from '@ottla/base/network/tls/certificates.fixture.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS } from '@ottla/broker/network/listener-tls.ts'
 import { brokerConfig } from '@ottla/broker/testing/memory-broker.ts'
-import { addressesOf, ConsoleSources } from './broker-access.ts'
-import { consoleUrl, listenerForUsers, passwordMechanisms } from './client-listeners.ts'
+import { consoleUrl } from '../console-address.ts'
+import { addressesOf, BrokerAccess } from './broker-access.ts'
+import { listenerForUsers, passwordMechanisms } from './client-listeners.ts'
 
 const PROTOCOLS = 'PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL'
 
@@ -98,8 +99,8 @@ test('a certificate that the HTTP endpoint wants counts as that of the listener 
   ]
   for (const [more, isCertified] of rows) {
     const options = { settings: { ...settings, ...more }, http: { host: '127.0.0.1', port: 0, tls: true } }
-    using sources = await ConsoleSources.open(options, { bootstrap: '127.0.0.1:5', port: 5 })
-    const { identity, lacksCertificate = false } = sources.settings.cluster
+    using sources = await BrokerAccess.open(options, { bootstrap: '127.0.0.1:5', port: 5 })
+    const { identity, lacksCertificate = false } = sources.addresses.cluster
     assert.deepEqual([identity != null, lacksCertificate], [isCertified, !isCertified], JSON.stringify(more))
   }
 })
@@ -117,25 +118,12 @@ test('a changed certificate reaches the console without a restart', async () => 
     'ssl.keystore.location': '/certificates/own.pem',
   }
   const ports = { certificateFiles: disk, clock: time, timers: time }
-  using sources = await ConsoleSources.open({ settings, ports }, { bootstrap: '127.0.0.1:5', port: 5 })
-  const before = sources.settings
+  using sources = await BrokerAccess.open({ settings, ports }, { bootstrap: '127.0.0.1:5', port: 5 })
+  const before = sources.addresses
   assert.equal(before.cluster.tls!.trusted!.trim(), first.chain.trim())
   assert.equal(before.cluster.tls!.identity, null, 'The console must not have the rights of a broker')
-  assert.equal(sources.settings, before)
+  assert.equal(sources.addresses, before)
   disk.replaceFile('/certificates/own.pem', Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
-  assert.equal(sources.settings.cluster.tls!.trusted!.trim(), second.chain.trim())
-})
-
-test('a comment behind the masked fields is no part of a name, so that the last field is hidden too', async () => {
-  for (const [text, hidden] of [
-    ['password,*secret*    # hides these, at every depth', ['password', '*secret*']],
-    ['a, #id, b', ['a', '#id', 'b']],
-    ['#id', ['#id']],
-    ['', []],
-  ] as const) {
-    const settings = { 'console.masked.fields': text, 'console.shown.fields': text }
-    using sources = await ConsoleSources.open({ settings }, { bootstrap: '127.0.0.1:5', port: 5 })
-    assert.deepEqual(sources.settings.masks, { hidden, shown: hidden }, text)
-  }
+  assert.equal(sources.addresses.cluster.tls!.trusted!.trim(), second.chain.trim())
 })

@@ -1,14 +1,14 @@
 /**
- * What the console must know of the brokers that it shows, taken from their settings: the listener that it uses as a client, with its
- * mechanisms and certificates, and its own rules. Certificates are read again when their files change.
+ * How services reach the brokers of `ottla start` as clients, taken from their settings: the listeners, with their mechanisms and
+ * certificates. Certificates are read again when their files change.
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
 import { optionsOfBroker } from '@ottla/broker/cluster-options.ts'
-import { type BrokerConfig, items, type Listener } from '@ottla/broker/config.ts'
+import type { BrokerConfig, Listener } from '@ottla/broker/config.ts'
 import type { ListenerTls } from '@ottla/broker/network/listener-tls.ts'
 import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { ConsoleSettings } from '@ottla/service/service-config.ts'
+import type { ClusterAddress, ServiceConfig } from '@ottla/service/host.ts'
 import {
   forClients,
   hasCertifiedCallers,
@@ -29,22 +29,24 @@ export interface ServingAddresses {
   readonly port: number | null
 }
 
-export class ConsoleSources implements Disposable {
+type Addresses = Pick<ServiceConfig, 'cluster' | 'listeners'>
+
+export class BrokerAccess implements Disposable {
   readonly #options: StartOptions
   readonly #brokers: ServingAddresses
   /** Of the listeners for clients that have TLS, by their names. */
   readonly #certificates: ReadonlyMap<string, ListenerTls>
-  #current: { readonly settings: ConsoleSettings; readonly tls: readonly ClientTls[] } | null = null
+  #current: { readonly addresses: Addresses; readonly tls: readonly ClientTls[] } | null = null
 
   /** Rejects with ConfigError. */
-  static async open(options: StartOptions, brokers: ServingAddresses): Promise<ConsoleSources> {
+  static async open(options: StartOptions, brokers: ServingAddresses): Promise<BrokerAccess> {
     const { config } = configFor(options)
     const certificates = new Map<string, ListenerTls>()
     for (const listener of forClients(config)) {
       if (!listener.securityProtocol.endsWith('SSL')) continue
       certificates.set(listener.name, await certificatesOf(listener, config, options.ports))
     }
-    return new ConsoleSources(options, brokers, certificates)
+    return new BrokerAccess(options, brokers, certificates)
   }
 
   private constructor(
@@ -57,37 +59,31 @@ export class ConsoleSources implements Disposable {
     this.#certificates = certificates
   }
 
-  /** Another object after a change of the certificates. */
-  get settings(): ConsoleSettings {
+  /** Other objects after a change of the certificates. */
+  get addresses(): Addresses {
     const tls = [...this.#certificates.values()].map(({ visitor }) => visitor)
     const isSame = this.#current?.tls.every((one, i) => one === tls[i]) === true
-    if (!isSame) this.#current = { tls, settings: this.#newSettings() }
-    return this.#current!.settings
+    if (!isSame) this.#current = { tls, addresses: this.#newAddresses() }
+    return this.#current!.addresses
   }
 
-  #newSettings(): ConsoleSettings {
+  #newAddresses(): Addresses {
     const { config } = configFor(this.#options)
-    const url = config.text('console.schema.registry.url') || null
-    const login = config.text('console.schema.registry.user.info')
     return {
-      readOnly: config.boolean('console.read.only'),
-      token: config.text('console.token'),
-      registry: url === null ? null : { url, login, token: config.text('console.schema.registry.token') },
-      masks: { hidden: fieldsIn(config, 'console.masked.fields'), shown: fieldsIn(config, 'console.shown.fields') },
       cluster: this.#clusterForOthers(config),
       listeners: Object.fromEntries(forClients(config).map((one) => [one.name, this.#clusterAt(config, one)])),
     }
   }
 
-  /** For callers at an address of the console's own. They have shown no certificate to a listener, but perhaps to the HTTP endpoint. */
-  #clusterForOthers(config: BrokerConfig): ConsoleSettings['cluster'] {
+  /** For callers at an address that is no listener for clients. They have shown no certificate to a listener, but perhaps to the HTTP endpoint. */
+  #clusterForOthers(config: BrokerConfig): ClusterAddress {
     const listener = listenerForUsers(config)
     const cluster = this.#clusterAt(config, listener)
     if (hasSasl(listener) && hasCertifiedCallers(this.#options, config, listener)) return cluster
     return { ...cluster, identity: null, lacksCertificate: wantsCertificate(config, listener) }
   }
 
-  #clusterAt(config: BrokerConfig, listener: Listener): ConsoleSettings['cluster'] {
+  #clusterAt(config: BrokerConfig, listener: Listener): ClusterAddress {
     const certificates = this.#certificates.get(listener.name)
     // Where it is only requested, a user who logs in may have none, and the brokers may not trust that of the listener.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
@@ -104,11 +100,6 @@ export class ConsoleSources implements Disposable {
   [Symbol.dispose](): void {
     for (const certificates of this.#certificates.values()) certificates[Symbol.dispose]()
   }
-}
-
-/** In Java's format a `#` behind a value is part of it. As part of a name it would leave the last field open to everybody. */
-function fieldsIn(config: BrokerConfig, name: string): string[] {
-  return items(config.text(name)!.replace(/(?<=[^,\s])\s+#.*$/s, ''))
 }
 
 /** The broker itself tells the log about its certificates. */
@@ -135,7 +126,7 @@ export function addressesOf(
   options: StartOptions,
   { bootstrap, port }: ServingAddresses,
   place: number,
-): Pick<ConsoleSettings['cluster'], 'bootstrap' | 'shortcuts'> {
+): Pick<ClusterAddress, 'bootstrap' | 'shortcuts'> {
   if (port === null) {
     const addresses = bootstrap.split(',').map((first, i) => {
       if (place === 0) return first

@@ -1,8 +1,8 @@
-/** At which listeners people use the console, and where that is for their browsers. */
+/** At which listeners people use services, and how they authenticate there. */
 import { parseJaas } from '@ottla/base/jaas.ts'
-import { type BrokerConfig, isEveryAddress, isLoopback, items, type Listener } from '@ottla/broker/config.ts'
-import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { SaslMechanism } from '@ottla/service/service-config.ts'
+import { type BrokerConfig, items, type Listener } from '@ottla/broker/config.ts'
+import type { StartOptions } from '@ottla/broker/start-options.ts'
+import type { SaslMechanism } from '@ottla/service/host.ts'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
 const HTTP = 'HTTP'
@@ -28,7 +28,7 @@ export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!
 }
 
-function byPreference(config: BrokerConfig): Listener[] {
+export function byPreference(config: BrokerConfig): Listener[] {
   const rank = (listener: Listener): number =>
     (lacksPasswords(config, listener) ? 8 : 0) +
     (hasSasl(listener) ? 0 : 4) +
@@ -73,35 +73,6 @@ export function hasCertifiedCallers({ http }: StartOptions, config: BrokerConfig
     const name = `ssl.truststore.${part}`
     return config.listenerText(HTTP, name) === config.listenerText(listener.name, name)
   })
-}
-
-/**
- * The address of the console for a browser. `firstPort` is the real port of the first listener. Null if nobody gets an answer there: without a
- * login, a certificate or a token the console serves only this machine, at a loopback address, for which no certificate is made.
- */
-export function consoleUrl(options: StartOptions, firstPort: number): string | null {
-  const { config } = configFor(options)
-  for (const listener of byPreference(config)) {
-    const url = urlAt(listener, config, firstPort)
-    if (url !== null) return url
-  }
-  return null
-}
-
-function urlAt(listener: Listener, config: BrokerConfig, firstPort: number): string | null {
-  const port = listener === config.listeners[0] ? firstPort : listener.bindPort
-  if (lacksPasswords(config, listener)) return null
-  const { bindHost } = listener
-  const host = isEveryAddress(bindHost) ? '127.0.0.1' : bindHost
-  if (!knowsPeople(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
-  // A certificate is for the name that clients are told.
-  if (hasTls(listener)) return `https://${bracketed(listener.advertisedHost)}:${listener.advertisedPort || port}`
-  return `http://${bracketed(host)}:${port}`
-}
-
-function knowsPeople(config: BrokerConfig, listener: Listener): boolean {
-  const namesPeople = hasTls(listener) && config.clientAuth(listener.name, { hasSasl: false }) !== 'none'
-  return hasSasl(listener) || namesPeople || config.text('console.token') !== null
 }
 
 export function hasSasl({ securityProtocol }: Listener): boolean {

@@ -1,7 +1,14 @@
-/** Answers the messages of console-thread.ts inside the thread. */
+/** The side of service-thread.ts inside the thread: passes its messages to the service, and the service's log and questions back. */
+import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
+import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
 import type { BackgroundThreadHost } from '@ottla/base/threads/background-thread.ts'
-import type { FromThread, ThreadHandler, ToThread } from './thread-messages.ts'
+import type { Traffic } from '@ottla/service/host.ts'
+import type { RuntimePorts, ServiceRuntime } from '@ottla/service/runtime.ts'
+import type { FromThread, ToThread } from './thread-messages.ts'
+
+export type Runtime = Pick<ServiceRuntime, 'answer' | 'metrics'>
 
 interface Open {
   readonly leaving: AbortController
@@ -17,9 +24,34 @@ function free({ buffer, byteOffset, length }: Uint8Array): void {
   freeBuffer(Buffer.from(buffer as ArrayBuffer, byteOffset, length))
 }
 
-export function serveRequests(host: BackgroundThreadHost, handler: ThreadHandler): void {
+function forwardingLogger(send: (message: FromThread) => void, own: LogFields = {}): Logger {
+  const at = (level: LogLevel) => (message: string, fields?: LogFields) => {
+    try {
+      send({ kind: 'log', level, message, fields: { ...own, ...fields } })
+    } catch {
+      // A field cannot be copied to another thread, such as a function.
+      send({ kind: 'log', level, message, fields: {} })
+    }
+  }
+  const child = (fields: LogFields): Logger => forwardingLogger(send, { ...own, ...fields })
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
+}
+
+/** Requests wait while the service opens. Resolves when it has, and rejects as `openRuntime` does. */
+export async function serveRequests(
+  host: BackgroundThreadHost,
+  openRuntime: (ports: RuntimePorts) => Promise<Runtime>,
+): Promise<void> {
   const open = new Map<number, Open>()
   const send = (message: FromThread): void => host.post(message)
+  let counting: Deferred<Traffic | null> | null = null
+  const traffic = (): Promise<Traffic | null> => {
+    if (counting !== null) return counting.promise
+    counting = deferred()
+    send({ kind: 'count-traffic' })
+    return counting.promise
+  }
+  const runtime = openRuntime({ logger: forwardingLogger(send), traffic })
   /** The request stays open until the other side is done with it: what the handler holds for it is freed then. */
   const failed = (id: number, error: unknown): void => {
     send({ kind: 'failed', id, message: error instanceof Error ? error.message : String(error) })
@@ -28,7 +60,9 @@ export function serveRequests(host: BackgroundThreadHost, handler: ThreadHandler
   async function begin({ id, request }: ToThread & { kind: 'request' }): Promise<void> {
     const one: Open = { leaving: new AbortController(), stream: null }
     open.set(id, one)
-    const { body, ...head } = await handler(request, one.leaving.signal).finally(() => free(request.body))
+    const { body, ...head } = await (await runtime)
+      .answer(request, one.leaving.signal)
+      .finally(() => free(request.body))
     const isWhole = typeof body === 'string' || body instanceof Uint8Array
     if (!isWhole) one.stream = body[Symbol.asyncIterator]()
     // The browser may have left before there was an answer. The other side still counts the memory of the request.
@@ -44,16 +78,28 @@ export function serveRequests(host: BackgroundThreadHost, handler: ThreadHandler
     send(done === true ? { kind: 'end', id } : { kind: 'part', id, part: value })
   }
 
-  host.onMessage = (message) => {
-    const asked = message as ToThread
-    const { id } = asked
-    if (asked.kind === 'request') begin(asked).catch((error) => failed(id, error))
-    else if (asked.kind === 'next') next(id).catch((error) => failed(id, error))
-    else {
-      const one = open.get(id)
-      open.delete(id)
-      one?.leaving.abort()
-      if (one !== undefined) end(one)
-    }
+  async function metrics(id: number): Promise<void> {
+    send({ kind: 'part', id, part: (await runtime).metrics() })
   }
+
+  function done(id: number): void {
+    const one = open.get(id)
+    open.delete(id)
+    one?.leaving.abort()
+    if (one !== undefined) end(one)
+  }
+
+  host.onMessage = (received) => {
+    const message = received as ToThread
+    if (message.kind === 'traffic') {
+      counting?.resolve(message.traffic)
+      counting = null
+      return
+    }
+    const { id } = message
+    if (message.kind === 'done') return done(id)
+    const replying = message.kind === 'request' ? begin(message) : message.kind === 'next' ? next(id) : metrics(id)
+    replying.catch((error) => failed(id, error))
+  }
+  await runtime
 }

@@ -12,14 +12,16 @@ import { LocalCluster } from '@ottla/broker/local-cluster.ts'
 import { httpGet, httpGetOn, memoryBroker } from '@ottla/broker/testing/memory-broker.ts'
 import { BrokerConnection } from '@ottla/client/connection.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { announceConsole } from '../console-address.ts'
+import { SERVICES } from '../services.ts'
 import { trafficOf } from '../supervisor/traffic-counts.ts'
-import { ProcessConsole } from './service-host.ts'
+import { ServiceHost } from './service-host.ts'
 
 /** A broker as `ottla start` starts it. */
 async function withConsole(settings: Record<string, string>, options: { port?: number } = { port: 0 }) {
   await using stack = new AsyncDisposableStack()
   const [logger, log] = [new MemoryLogger(), new MemoryLogger()]
-  const console = stack.use(new ProcessConsole({ ...options, settings, ports: { logger } }))
+  const console = stack.use(new ServiceHost({ ...options, settings, ports: { logger } }, SERVICES))
   const started = { storage: 'memory', ...options, settings, ports: { logger: log } } as const
   const broker = stack.use(await Broker.start(console.added(started)))
   const serve = () =>
@@ -29,16 +31,27 @@ async function withConsole(settings: Record<string, string>, options: { port?: n
       traffic: async () => trafficOf([broker]),
       signPrincipal: (caller) => broker.signPrincipal(caller),
     })
+  const { bootstrap, port } = broker
+  const announce = () =>
+    announceConsole({ ...options, settings, ports: { logger } }, { bootstrap, port, host: console })
   const opened = stack.move()
-  return { broker, console, logger, log, serve, [Symbol.asyncDispose]: async () => await opened.disposeAsync() }
+  return {
+    broker,
+    console,
+    announce,
+    logger,
+    log,
+    serve,
+    [Symbol.asyncDispose]: async () => await opened.disposeAsync(),
+  }
 }
 
 test('the console is where clients connect, and the log names this address alone', async () => {
   await using opened = await withConsole({})
-  const { broker, console, logger, serve } = opened
+  const { broker, announce, logger, serve } = opened
   assert.equal((await httpGet(broker.port, '/')).status, 503)
   serve()
-  await console.announce()
+  using _ = await announce()
   assert.deepEqual(
     logger.lines.map(({ message }) => message),
     [`The console for the browser is at http://127.0.0.1:${broker.port}`],
@@ -55,22 +68,22 @@ test('the old port of the console still answers, and is not missed if another pr
   const { bootstrap, port } = broker
   const brokers = { bootstrap, port, traffic: async () => trafficOf([broker]) }
   const logger = new MemoryLogger()
-  await using first = new ProcessConsole({ ports: { logger } })
+  await using first = new ServiceHost({ ports: { logger } }, SERVICES)
   first.serve(brokers)
-  await first.announce()
+  using _first = await announceConsole({ ports: { logger } }, { ...brokers, host: first })
   assert.equal((await httpGet(broker.port - 1_000, '/api/v1/topics')).body, '[]')
-  await using second = new ProcessConsole({ ports: { logger } })
+  await using second = new ServiceHost({ ports: { logger } }, SERVICES)
   second.serve(brokers)
-  await second.announce()
+  using _second = await announceConsole({ ports: { logger } }, { ...brokers, host: second })
   assert.equal(logger.lines.length, 2)
 })
 
 test('where clients have TLS and no logins, the log names the address at which this machine gets in', async () => {
   const settings = { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }
   await using opened = await withConsole(settings, {})
-  const { broker, console, logger, serve } = opened
+  const { broker, announce, logger, serve } = opened
   serve()
-  await console.announce()
+  using _ = await announce()
   const { message } = logger.lines[0]!
   const port = broker.port - 1_000
   assert.match(message, new RegExp(`is at http://127\\.0\\.0\\.1:${port}, for this machine only: set console.token`))
@@ -288,7 +301,7 @@ test('the console of several brokers lets users log in, and reaches the brokers 
     'listener.name.sasl_ssl.plain.sasl.jaas.config':
       'a.PlainLoginModule required username="peer" password="p1" user_peer="p1" user_alice="right";',
   }
-  await using console = new ProcessConsole({ settings })
+  await using console = new ServiceHost({ settings }, SERVICES)
   await using cluster = await LocalCluster.start({ ...console.added({ storage: 'memory', settings }), brokers: 2 })
   const traffic = async () => trafficOf(cluster.brokers)
   console.serve({ bootstrap: cluster.bootstrap, port: null, traffic })
@@ -300,8 +313,8 @@ test('the console of several brokers lets users log in, and reaches the brokers 
 })
 
 test('the HTTP endpoint serves the console beside its own pages', async () => {
-  await using console = new ProcessConsole({ port: 0 })
-  await using broker = await memoryBroker({ http: { host: '127.0.0.1', port: 0, console: console.answer } })
+  await using console = new ServiceHost({ port: 0 }, SERVICES)
+  await using broker = await memoryBroker({ http: { host: '127.0.0.1', port: 0 }, services: console })
   assert.equal((await httpGet(broker.httpPort!, '/')).status, 503)
   const { bootstrap, port } = broker
   console.serve({ bootstrap, port, traffic: async () => trafficOf([broker]) })

@@ -5,10 +5,10 @@ import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/network/http-server.ts'
 import type { BackgroundThreadHost, BackgroundThreadOptions } from '@ottla/base/threads/background-thread.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { ConsoleSettings } from '@ottla/service/service-config.ts'
-import { ConsoleThread } from './service-thread.ts'
-import type { ThreadHandler, Traffic } from './thread-messages.ts'
-import { serveRequests } from './serve-requests.ts'
+import type { ClusterAddress, Traffic } from '@ottla/service/host.ts'
+import type { RuntimePorts } from '@ottla/service/runtime.ts'
+import { type Runtime, serveRequests } from './serve-requests.ts'
+import { ServiceThread } from './service-thread.ts'
 import { GUESSES_MAX } from './token-guesses.ts'
 
 const CLUSTER = { bootstrap: '', tls: null, shortcuts: [] }
@@ -18,21 +18,26 @@ const ANN = 'Basic YW5uOng='
 interface Options {
   readonly traffic?: () => Promise<Traffic>
   readonly token?: string | null
-  readonly mechanisms?: ConsoleSettings['cluster']['mechanisms']
+  readonly mechanisms?: ClusterAddress['mechanisms']
 }
 
 /** Both ends in this thread. */
-function open(handler: ThreadHandler, { traffic, token = null, mechanisms = [] }: Options = {}) {
+function open(handler: Runtime['answer'], { traffic, token = null, mechanisms = [] }: Options = {}) {
   const [time, logger] = [new FakeTime(), new MemoryLogger()]
   const started: BackgroundThreadOptions[] = []
+  const ports: RuntimePorts[] = []
   let ended = 0
+  let isBusy = false
   const threads = {
     start: (_: URL, options: BackgroundThreadOptions) => {
       started.push(options)
       const host: BackgroundThreadHost = { data: options.data, onMessage: () => {}, post: options.onMessage }
-      serveRequests(host, handler)
+      void serveRequests(host, async (given) => {
+        ports.push(given)
+        return { answer: handler, metrics: () => 'of the service\n' }
+      })
       return {
-        post: (message: unknown) => host.onMessage(message),
+        post: (message: unknown) => void (isBusy || host.onMessage(message)),
         keepProcess: () => {},
         async [Symbol.asyncDispose]() {
           ended++
@@ -40,14 +45,17 @@ function open(handler: ThreadHandler, { traffic, token = null, mechanisms = [] }
       }
     },
   }
-  const console = new ConsoleThread({
+  const console = new ServiceThread({
     threads,
     timers: time,
-    settings: { readOnly: false, token, registry: null, cluster: { ...CLUSTER, mechanisms } },
+    config: { name: 'console', settings: token === null ? {} : { token }, cluster: { ...CLUSTER, mechanisms } },
     logger,
     ...(traffic === undefined ? {} : { traffic }),
   })
-  return { time, console, started, logger, ended: () => ended }
+  const block = (): void => {
+    isBusy = true
+  }
+  return { time, console, started, logger, ports, block, ended: () => ended }
 }
 
 function request(gone = new AbortController().signal, body: Buffer | null = Buffer.alloc(0)): HttpRequest {
@@ -92,7 +100,7 @@ test('a stranger does not start the thread, and his body is not read', async () 
 })
 
 test('the body of a caller is read when the brokers have accepted the login', async () => {
-  const handler: ThreadHandler = async ({ headers, isLoginOnly, body }) => {
+  const handler: Runtime['answer'] = async ({ headers, isLoginOnly, body }) => {
     if (headers['authorization'] !== ANN) return { ...text('refused'), status: 401 }
     return text(isLoginOnly === true ? '' : body)
   }
@@ -268,14 +276,26 @@ test('wrong tokens are answered late, few at a time, and the log tells who tries
   )
 })
 
-test('the partitions of the broker are counted for the overview only', async () => {
+test('the partitions of the broker are counted only when the service asks, and once for simultaneous questions', async () => {
   let counts = 0
-  const { console } = open(async ({ traffic }) => text(String(traffic?.brokers)), {
+  const { console, ports } = open(async () => text('well'), {
     traffic: async () => ({ brokers: ++counts, inBytes: 0, outBytes: 0 }),
   })
-  const urls = ['/', '/assets/app.ts', '/api/v1/topics', '/api/v1/cluster', '/api/v1/cluster?x=1']
-  const answers = await Array.fromAsync(urls, async (url) => (await console.answer({ ...request(), url })).body)
-  assert.deepEqual(answers, ['undefined', 'undefined', 'undefined', '1', '2'])
+  await console.answer(request())
+  const count = async () => (await ports[0]!.traffic())?.brokers
+  assert.deepEqual([counts, ...(await Promise.all([count(), count()])), await count()], [0, 1, 1, 2])
+})
+
+test('a scrape starts no thread, and does not wait for a blocked one', async () => {
+  const { console, started, time, block } = open(async () => text('well'))
+  assert.doesNotMatch(await console.metrics(), /^of the service/m)
+  assert.equal(started.length, 0)
+  await console.answer(request())
+  assert.match(await console.metrics(), /^ottla_console_http_requests_total\{status="200"\} 1$.*^of the service/ms)
+  block()
+  const scraped = console.metrics()
+  await time.advance(1_000)
+  assert.match(await scraped, /ottla_console_thread_failures_total 0\n$/)
 })
 
 test('a stream whose thread has failed is not taken for complete', async () => {

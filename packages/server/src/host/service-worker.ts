@@ -1,13 +1,18 @@
-/** The module of the console's thread. */
+/** The module of a service's thread. The service and its router are loaded only here. */
 import { serveBackgroundThread } from '@ottla/base/threads/node-background-thread.ts'
 import { stepBack } from '@ottla/base/threads/thread-priority.ts'
-import { ConsoleServer } from '@ottla/console/service.ts'
-import type { ConsoleSettings } from '@ottla/service/service-config.ts'
+import type { ServiceConfig } from '@ottla/service/host.ts'
+import { ServiceRuntime } from '@ottla/service/runtime.ts'
+import { SERVICES } from '../services.ts'
 import { serveRequests } from './serve-requests.ts'
 
 serveBackgroundThread((host) => {
   // The broker has the processor first.
   stepBack()
-  const server = new ConsoleServer(host.data as ConsoleSettings)
-  serveRequests(host, (request, gone) => server.answer(request, gone))
+  const config = host.data as ServiceConfig
+  // If the service cannot start, the rejection is unhandled. That ends the thread, and its owner gets the error.
+  void serveRequests(host, async (ports) => {
+    const { service } = await SERVICES.find(({ name }) => name === config.name)!.load()
+    return await ServiceRuntime.open(service, config, ports)
+  })
 })

@@ -1,16 +1,17 @@
 /**
- * Makes it slow to guess the token of the console, and tells the log who tries. A wrong token is answered late, and one address can wait for
+ * Makes it slow to guess the token of a service, and tells the log who tries. A wrong token is answered late, and one address can wait for
  * few such answers at a time. Who has the right one notices nothing, unless somebody at the same address is guessing.
  */
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
-import { blockOf } from '@ottla/service/address-block.ts'
+import { blockOf } from '@ottla/service/host.ts'
 
 const WAIT_MS = 1_000
 /** From one address at the same time. */
 export const GUESSES_MAX = 10
 
 export interface TokenGuessesOptions {
+  readonly service: string
   readonly timers: Pick<Timers, 'sleep'>
   readonly logger: Pick<Logger, 'warn'>
 }
@@ -31,10 +32,10 @@ export class TokenGuesses {
 
   /** Resolves when the answer to a wrong token may leave, or when the caller has left. */
   async wait(address: string, gone: AbortSignal): Promise<void> {
-    const { timers, logger } = this.#options
+    const { service, timers, logger } = this.#options
     const block = blockOf(address)
     const others = this.#waiting.get(block) ?? 0
-    if (others === 0) logger.warn(`Refused a caller of the console at ${address}: its token is wrong`)
+    if (others === 0) logger.warn(`Refused a caller of the ${service} at ${address}: its token is wrong`)
     this.#waiting.set(block, others + 1)
     await timers.sleep(WAIT_MS, { signal: gone }).catch(() => {})
     const left = this.#waiting.get(block)! - 1

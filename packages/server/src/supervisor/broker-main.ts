@@ -14,7 +14,8 @@ import { systemClock } from '@ottla/base/time/clock.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
 import { Broker } from '@ottla/broker/broker.ts'
 import { SharedStore } from '@ottla/broker/metadata/store/shared/shared-store.ts'
-import { ProcessConsole } from '../host/service-host.ts'
+import { ServiceHost } from '../host/service-host.ts'
+import { SERVICES } from '../services.ts'
 import { type Explanation, explained } from '../start-errors.ts'
 import type { FromBroker, StartBroker, ToBroker } from './ipc-messages.ts'
 import { TrafficCounts } from './traffic-counts.ts'
@@ -31,26 +32,26 @@ const started = deferred<StartBroker | null>()
 const stopped = deferred<string>()
 const traffic = new TrafficCounts(tell)
 
-async function run({ name, options: given, log, hasConsole, sharesStore, brokers }: StartBroker): Promise<void> {
+async function run({ name, options: given, log, serviceNames, sharesStore, brokers }: StartBroker): Promise<void> {
   const logger = new NodeLogger({ clock: systemClock, ...log }, { process: name })
   const ports = {
     logger,
     memoryBytesMax: () => memoryBytesMax() / brokers,
     ...(sharesStore ? { openStore: async () => store } : {}),
   }
-  await using webConsole = new ProcessConsole({ ...given, ports })
-  const options = hasConsole ? webConsole.added(given) : given
-  const broker = await Broker.start({ ...options, ports })
+  const services = SERVICES.filter((service) => serviceNames.includes(service.name))
+  await using host = new ServiceHost({ ...given, ports }, services)
+  const broker = await Broker.start(host.added({ ...given, ports }))
   traffic.count(broker)
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   tell({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
   const signPrincipal: Broker['signPrincipal'] = (caller) => broker.signPrincipal(caller)
-  if (hasConsole) webConsole.serve({ bootstrap, port, traffic: traffic.all, signPrincipal })
+  host.serve({ bootstrap, port, traffic: traffic.all, signPrincipal })
   try {
     logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`)
   } finally {
-    // First the console: pages that are open would hold up the broker.
-    await webConsole[Symbol.asyncDispose]()
+    // First the services: their open requests would delay the shutdown of the broker.
+    await host[Symbol.asyncDispose]()
     await broker[Symbol.asyncDispose]()
   }
 }

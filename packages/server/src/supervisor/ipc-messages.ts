@@ -2,10 +2,12 @@
  * What a broker in a process of its own (broker-main.ts) and the process that started it (supervisor.ts) say to each
  * other. All of it is plain data, as JSON.
  */
+
 import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
 import type { IgnoredKey } from '@ottla/broker/config.ts'
 import type { StoreQuestion, StoreReply } from '@ottla/broker/metadata/store/shared/store-calls.ts'
 import type { StartOptions } from '@ottla/broker/start-options.ts'
+import type { Traffic } from '@ottla/service/host.ts'
 import type { Explanation } from '../start-errors.ts'
 
 export interface LogSettings {
@@ -22,22 +24,14 @@ export interface BrokerReady {
   readonly ignoredSettings: readonly IgnoredKey[]
 }
 
-/** What brokers have moved since they started. Kafka's protocol does not tell it, and the console shows it. */
-export interface BrokerTraffic {
-  /** How many brokers were counted. */
-  readonly brokers: number
-  readonly inBytes: number
-  readonly outBytes: number
-}
-
 export interface StartBroker {
   readonly type: 'start'
   /** For the log. */
   readonly name: string
   readonly options: StartOptions
   readonly log: LogSettings
-  /** Whether the broker serves the console at its HTTP address. */
-  readonly hasConsole: boolean
+  /** The services that the broker's process hosts. */
+  readonly serviceNames: readonly string[]
   /** Whether the metadata store is that of the process that started the broker. */
   readonly sharesStore: boolean
   /** How many brokers share the memory of the container or machine. */
@@ -53,14 +47,14 @@ export type ToBroker =
   /** Answer with `traffic`. */
   | { readonly type: 'count' }
   /** That of all brokers, after `count-all`. */
-  | { readonly type: 'all-traffic'; readonly traffic: BrokerTraffic }
+  | { readonly type: 'all-traffic'; readonly traffic: Traffic }
 
 export type FromBroker =
   | { readonly type: 'ready'; readonly ready: BrokerReady }
   | { readonly type: 'store'; readonly question: StoreQuestion }
   /** `isDebugged`: a debugger may stop this process at any time. */
   | { readonly type: 'alive'; readonly isDebugged: boolean }
-  | { readonly type: 'traffic'; readonly traffic: BrokerTraffic }
+  | { readonly type: 'traffic'; readonly traffic: Traffic }
   | { readonly type: 'count-all' }
   /** The last message. Null: the broker was stopped. */
   | { readonly type: 'ended'; readonly why: Explanation | null }

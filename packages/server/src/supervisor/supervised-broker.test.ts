@@ -12,7 +12,7 @@ function keep() {
     name: 'broker-1',
     options: { port: 0 },
     log: { level: 'info', format: 'json' },
-    hasConsole: false,
+    serviceNames: [],
     brokers: 1,
     mayStart: Promise.resolve(),
     store: new MemoryStore(),

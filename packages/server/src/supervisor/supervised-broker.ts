@@ -2,6 +2,7 @@
  * A broker in a process of its own (broker-main.ts), for as long as it is wanted: when its process ends, another one is started
  * on the same ports. A process that hangs is killed (watchdog.ts). Also answers what the broker asks of the metadata store.
  */
+
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
 import type { Logger } from '@ottla/base/logging/logger.ts'
 import type { ChildProcess, ChildProcesses } from '@ottla/base/process/child-processes.ts'
@@ -12,8 +13,9 @@ import type { MetadataStore } from '@ottla/broker/metadata/store/metadata-store.
 import type { StoreReply } from '@ottla/broker/metadata/store/shared/store-calls.ts'
 import { StoreServer } from '@ottla/broker/metadata/store/shared/store-server.ts'
 import type { StartOptions } from '@ottla/broker/start-options.ts'
+import type { Traffic } from '@ottla/service/host.ts'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
-import type { BrokerReady, BrokerTraffic, FromBroker, LogSettings, ToBroker } from './ipc-messages.ts'
+import type { BrokerReady, FromBroker, LogSettings, ToBroker } from './ipc-messages.ts'
 import { Watchdog } from './watchdog.ts'
 
 export interface SupervisedBrokerOptions {
@@ -23,7 +25,7 @@ export interface SupervisedBrokerOptions {
   readonly options: StartOptions
   /** For the broker's process. */
   readonly log: LogSettings
-  readonly hasConsole: boolean
+  readonly serviceNames: readonly string[]
   /** How many brokers share the memory of the container or machine. */
   readonly brokers: number
   /** The process is started at once, and the broker in it after this. */
@@ -34,8 +36,8 @@ export interface SupervisedBrokerOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** The traffic of all brokers, for the console of this one. */
-  readonly countAll: () => Promise<BrokerTraffic>
+  /** The traffic of all brokers, for the services of this one. */
+  readonly countAll: () => Promise<Traffic>
   /** Called when a process that was started again has ended before its broker served. */
   readonly onFailedStart: (why: Explanation) => void
 }
@@ -60,7 +62,7 @@ export class SupervisedBroker implements AsyncDisposable {
   /** Whether the broker of the present or last process has served. */
   #hasServed = false
   #failedStarts = 0
-  #counting: Deferred<BrokerTraffic | null> | null = null
+  #counting: Deferred<Traffic | null> | null = null
 
   constructor(options: SupervisedBrokerOptions) {
     this.#options = options
@@ -79,10 +81,10 @@ export class SupervisedBroker implements AsyncDisposable {
   }
 
   /** Null if the broker does not answer. */
-  async traffic(): Promise<BrokerTraffic | null> {
+  async traffic(): Promise<Traffic | null> {
     if (!this.#hasServed) return null
     if (this.#counting !== null) return await this.#counting.promise
-    const counting = deferred<BrokerTraffic | null>()
+    const counting = deferred<Traffic | null>()
     this.#counting = counting
     const late = this.#options.timers.after(COUNT_MS_MAX, () => counting.resolve(null))
     this.#post({ type: 'count' })
@@ -175,8 +177,16 @@ export class SupervisedBroker implements AsyncDisposable {
   }
 
   #startMessage(): ToBroker {
-    const { name, log, hasConsole, store, brokers } = this.#options
-    return { type: 'start', name, options: this.#startOptions(), log, hasConsole, sharesStore: store !== null, brokers }
+    const { name, log, serviceNames, store, brokers } = this.#options
+    return {
+      type: 'start',
+      name,
+      options: this.#startOptions(),
+      log,
+      serviceNames,
+      sharesStore: store !== null,
+      brokers,
+    }
   }
 
   /** Clients know the ports, also if the system has chosen them. */

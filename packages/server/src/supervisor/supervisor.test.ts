@@ -13,7 +13,7 @@ async function startTwo(disk = new MemoryDisk()) {
     brokers: 2,
     dataDirectory: '/data',
     log: { level: 'info', format: 'json' },
-    hasConsole: false,
+    serviceNames: [],
     children,
     stopping: stopping.signal,
     ports: { disk, clock: time, timers: time, logger: new MemoryLogger(), openStore: async () => new MemoryStore() },

@@ -4,6 +4,7 @@
  * that by themselves. If this process dies, the brokers
  * end too: what they have acknowledged is on the disk, and the next start finds it.
  */
+
 import { aborted, deferred } from '@ottla/base/deferred.ts'
 import type { ChildProcesses } from '@ottla/base/process/child-processes.ts'
 import {
@@ -19,14 +20,15 @@ import {
   withListenersOfFiles,
 } from '@ottla/broker/cluster-options.ts'
 import { portsFor } from '@ottla/broker/default-ports.ts'
+import type { Traffic } from '@ottla/service/host.ts'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
-import type { BrokerReady, BrokerTraffic, LogSettings } from './ipc-messages.ts'
+import type { BrokerReady, LogSettings } from './ipc-messages.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 
 export interface SupervisorOptions extends LocalClusterOptions {
   /** For the processes of the brokers. This process uses `ports.logger`. */
   readonly log: LogSettings
-  readonly hasConsole: boolean
+  readonly serviceNames: readonly string[]
   readonly children: ChildProcesses
   /**
    * Aborts when this process is asked to stop: then the brokers stop too, also while they start. The terminal and systemd ask all
@@ -44,18 +46,18 @@ export class Supervisor implements AsyncDisposable {
   /** Rejects with BrokerProcessError when no broker can start any more. Never resolves. */
   readonly failed: Promise<never>
   /** What all brokers that answer have moved since they started. */
-  readonly traffic: () => Promise<BrokerTraffic>
+  readonly traffic: () => Promise<Traffic>
   readonly #stack: AsyncDisposableStack
 
   /**
    * Resolves when all brokers serve. Rejects with BrokerProcessError, with the reason of `stopping`, or as LocalCluster does. Nothing
    * is left running then.
    */
-  static async start({ log, hasConsole, children, stopping, ...given }: SupervisorOptions): Promise<Supervisor> {
+  static async start({ log, serviceNames, children, stopping, ...given }: SupervisorOptions): Promise<Supervisor> {
     const options = withListenersOfFiles(given)
     checkClusterOptions(options)
     const { clock, timers, logger } = portsFor(options)
-    const { ports: _, brokers: count, ...plain } = options
+    const { ports: _, services: __, brokers: count, ...plain } = options
     const onEtcd = isOnEtcd(options)
     const stack = new AsyncDisposableStack()
     try {
@@ -67,11 +69,11 @@ export class Supervisor implements AsyncDisposable {
         if (supervised.every(({ failedStarts }) => failedStarts >= FAILED_STARTS_MAX))
           failed.reject(new BrokerProcessError(why))
       }
-      const countAll = async (): Promise<BrokerTraffic> =>
+      const countAll = async (): Promise<Traffic> =>
         sumOf(await Promise.all(supervised.map((broker) => broker.traffic())))
       const common = {
         log,
-        hasConsole,
+        serviceNames,
         brokers: count,
         children,
         store,
@@ -128,7 +130,7 @@ export class Supervisor implements AsyncDisposable {
   }
 }
 
-function sumOf(traffics: readonly (BrokerTraffic | null)[]): BrokerTraffic {
+function sumOf(traffics: readonly (Traffic | null)[]): Traffic {
   return traffics
     .filter((traffic) => traffic !== null)
     .reduce(

@@ -1,6 +1,8 @@
-/** Counts the traffic of a broker in a process of its own, and asks for that of all brokers, for the console of this one. */
+/** Counts the traffic of a broker in a process of its own, and asks for that of all brokers, for the services of this one. */
+
 import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { BrokerTraffic, FromBroker } from './ipc-messages.ts'
+import type { Traffic } from '@ottla/service/host.ts'
+import type { FromBroker } from './ipc-messages.ts'
 
 /** A broker, as far as its bytes are counted. */
 export interface CountedBroker {
@@ -10,7 +12,7 @@ export interface CountedBroker {
 export class TrafficCounts {
   readonly #tell: (message: FromBroker) => void
   readonly #brokers: CountedBroker[] = []
-  #asked: Deferred<BrokerTraffic> | null = null
+  #asked: Deferred<Traffic> | null = null
 
   constructor(tell: (message: FromBroker) => void) {
     this.#tell = tell
@@ -26,7 +28,7 @@ export class TrafficCounts {
   }
 
   /** The process that has started this one asks all brokers, and always answers. */
-  readonly all = async (): Promise<BrokerTraffic> => {
+  readonly all = async (): Promise<Traffic> => {
     if (this.#asked === null) {
       this.#asked = deferred()
       this.#tell({ type: 'count-all' })
@@ -34,13 +36,13 @@ export class TrafficCounts {
     return await this.#asked.promise
   }
 
-  learnAll(traffic: BrokerTraffic): void {
+  learnAll(traffic: Traffic): void {
     this.#asked?.resolve(traffic)
     this.#asked = null
   }
 }
 
-export function trafficOf(brokers: readonly CountedBroker[]): BrokerTraffic {
+export function trafficOf(brokers: readonly CountedBroker[]): Traffic {
   const sum = { brokers: brokers.length, inBytes: 0, outBytes: 0 }
   for (const broker of brokers) {
     for (const { traffic } of broker.partitions()) {

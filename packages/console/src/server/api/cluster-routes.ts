@@ -42,10 +42,17 @@ async function mirrors(client: Client): Promise<MirrorSummary[]> {
   })
 }
 
-async function overview({ client, memory, user, readOnly, traffic }: ApiContext): Promise<ClusterOverview> {
-  const [{ clusterId, controllerId, brokers, topics, directories, problems }, groups] = await Promise.all([
+async function overview({
+  client,
+  memory,
+  user,
+  readOnly,
+  traffic: countTraffic,
+}: ApiContext): Promise<ClusterOverview> {
+  const [{ clusterId, controllerId, brokers, topics, directories, problems }, groups, traffic] = await Promise.all([
     readCluster({ client, memory }),
     listGroups(client, { timeoutMs: ANSWER_MS_MAX }).catch(() => null),
+    countTraffic(),
   ])
   return {
     clusterId,

@@ -4,8 +4,8 @@ import { countJobs } from '@ottla/client/queue/job-counts.ts'
 import { groupSettings } from '@ottla/client/queue/queue-setup.ts'
 import { retryDeadJobs } from '@ottla/client/queue/retry-dead-jobs.ts'
 import { describe, FIGURES_MAX, figures, GROUP_MS_MAX, lagHistory, summaries } from '@ottla/insight/groups.ts'
+import { HttpError, orThrow } from '@ottla/service/service.ts'
 import { carryOut, moveOf, planMove, plannedChange } from '../offset-moves.ts'
-import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { type Route, wholeOf } from './route.ts'
 
 const MINUTES_MAX = 60
@@ -34,7 +34,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     gives: 'GroupSummary[]',
     answer: async ({ query }, context) => {
       const names = query.getAll('name')
-      if (names.length > FIGURES_MAX) throw new ApiFailure(400, `Ask for at most ${FIGURES_MAX} groups`)
+      if (names.length > FIGURES_MAX) throw new HttpError(400, `Ask for at most ${FIGURES_MAX} groups`)
       return await figures(context, names)
     },
   },

@@ -52,8 +52,12 @@ async function open(records: readonly ProducerRecord[], masks: MaskRules = { hid
   await createTopics(client, [{ name: 't', partitions: 1 }])
   await using producer = new Producer(client)
   await Promise.all(records.map((record) => producer.send('t', record)))
-  const address = { url: `http://127.0.0.1:${registry.port}`, login: null }
-  const console = stack.use(new TestConsole(bootstrap, { registry: address, masks }))
+  const settings = {
+    'schema.registry.url': `http://127.0.0.1:${registry.port}`,
+    'masked.fields': masks.hidden.join(),
+    'shown.fields': masks.shown.join(),
+  }
+  const console = stack.use(new TestConsole(bootstrap, { settings }))
   const search = async (query: string): Promise<RecordRow[]> => {
     const lines = await console.lines<RecordLine>(`/topics/t/records?from=oldest&${query}`)
     return lines.filter((line): line is RecordRow => line.type === 'record')

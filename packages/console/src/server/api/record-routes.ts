@@ -24,8 +24,8 @@ import {
   transactionOf,
 } from '@ottla/insight/records.ts'
 import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
+import { HttpError, orThrow } from '@ottla/service/service.ts'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
-import { ApiFailure, orThrow } from '@ottla/service/http-error.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
 const LIMIT_DEFAULT = 50
@@ -114,7 +114,7 @@ async function* searchLines(
   })
   const all = await ledPartitions(client, topic)
   if (cursor !== undefined && cursor.length > cursorLengthMax(all.count))
-    throw new ApiFailure(400, `The cursor has more partitions than "${topic}"`)
+    throw new HttpError(400, `The cursor has more partitions than "${topic}"`)
   const asked = [...new Set(query.getAll('partition').map((one) => wholeOf(one, 'The partition')))]
   const partitions = asked.length === 0 ? all.led : asked
   const columns = fewOf(query, 'column')
@@ -137,7 +137,7 @@ async function* searchLines(
 /** Each record is looked through for each of them. */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
-  if (all.length > FIELDS_MAX) throw new ApiFailure(400, `Give "${name}" at most ${FIELDS_MAX} times`)
+  if (all.length > FIELDS_MAX) throw new HttpError(400, `Give "${name}" at most ${FIELDS_MAX} times`)
   return all
 }
 
@@ -218,15 +218,15 @@ async function readOne(
         return await reader.rowOf({ ...record, ...transactionOf(batch, stable) }, { isWhole: true })
     }
   }
-  throw new ApiFailure(404, `Partition ${partition} of "${topic}" has no record at offset ${offset}`)
+  throw new HttpError(404, `Partition ${partition} of "${topic}" has no record at offset ${offset}`)
 }
 
 async function send(client: Client, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
   const partition = wholeIn(body, 'partition')
   // Taken as null, it would delete what the key has.
-  if (body['value'] === undefined) throw new ApiFailure(400, '"value" is missing; null stands for a tombstone')
+  if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; null stands for a tombstone')
   const headers = body['headers'] ?? []
-  if (!Array.isArray(headers)) throw new ApiFailure(400, '"headers" has to be a list')
+  if (!Array.isArray(headers)) throw new HttpError(400, '"headers" has to be a list')
   const record = {
     ...(partition === undefined ? {} : { partition }),
     key: bytesOf(body['key'] ?? null, 'key'),
@@ -248,13 +248,13 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   const { text, base64 } = objectOf(value)
   if (typeof text === 'string') return Buffer.from(text)
   if (typeof base64 === 'string') return decoded(base64, what)
-  throw new ApiFailure(400, `The ${what} has to be null, { "text": … } or { "base64": … }`)
+  throw new HttpError(400, `The ${what} has to be null, { "text": … } or { "base64": … }`)
 }
 
 /** Node leaves out what is no base64, and other bytes would be stored. */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1
-  if (!isWhole) throw new ApiFailure(400, `The ${what} is no base64`)
+  if (!isWhole) throw new HttpError(400, `The ${what} is no base64`)
   return Buffer.from(text, 'base64')
 }

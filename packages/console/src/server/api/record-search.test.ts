@@ -408,7 +408,7 @@ test('the live view shows what arrives, and ends when the browser leaves', async
     gone: leaving.signal,
   })
   const lines = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
-  const next = async () => JSON.parse((await lines.next()).value) as RecordLine
+  const next = async () => JSON.parse(Buffer.from((await lines.next()).value).toString()) as RecordLine
   assert.equal((await next()).type, 'progress')
   await send(opened.client, [{ value: 'old' }, { value: 'a new one' }])
   let line = await next()

@@ -3,8 +3,7 @@ import type { Semaphore } from '@ottla/base/semaphore.ts'
 import type { Client } from '@ottla/client/client.ts'
 import type { ClusterMemory } from '@ottla/insight/cluster.ts'
 import type { RecordReader } from '@ottla/insight/records.ts'
-import type { Traffic } from '@ottla/server/host/thread-messages.ts'
-import { ApiFailure } from '@ottla/service/http-error.ts'
+import { HttpError, type ServiceContext } from '@ottla/service/service.ts'
 
 export interface ApiContext {
   /** Logged in as the caller, so the brokers decide what the caller may do. */
@@ -15,7 +14,7 @@ export interface ApiContext {
   readonly reader: RecordReader
   /** For records that are opened. */
   readonly opening: Semaphore
-  readonly traffic: Traffic | null
+  readonly traffic: ServiceContext['traffic']
   /** Aborts when the browser has left. */
   readonly signal: AbortSignal
 }
@@ -43,15 +42,15 @@ export interface Route {
   readonly answer: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>
 }
 
-/** Only a type that was checked: throws ApiFailure if the body is no object. */
+/** Only a type that was checked: throws HttpError if the body is no object. */
 export function objectOf(body: unknown): Readonly<Record<string, unknown>> {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) throw new ApiFailure(400, 'Send a JSON object')
+  if (typeof body !== 'object' || body === null || Array.isArray(body)) throw new HttpError(400, 'Send a JSON object')
   return body as Readonly<Record<string, unknown>>
 }
 
 export function textIn(body: Readonly<Record<string, unknown>>, name: string): string {
   const value = body[name]
-  if (typeof value !== 'string') throw new ApiFailure(400, `"${name}" has to be a text`)
+  if (typeof value !== 'string') throw new HttpError(400, `"${name}" has to be a text`)
   return value
 }
 
@@ -60,13 +59,13 @@ export function wholeIn(body: Readonly<Record<string, unknown>>, name: string): 
   const value = body[name]
   if (value === undefined) return undefined
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) {
-    throw new ApiFailure(400, `"${name}" has to be a whole number`)
+    throw new HttpError(400, `"${name}" has to be a whole number`)
   }
   return value
 }
 
 /** A number of the path or the query. */
 export function wholeOf(text: string, what: string): number {
-  if (!/^\d{1,16}$/.test(text)) throw new ApiFailure(400, `${what} has to be a whole number, not "${text}"`)
+  if (!/^\d{1,16}$/.test(text)) throw new HttpError(400, `${what} has to be a whole number, not "${text}"`)
   return Number(text)
 }

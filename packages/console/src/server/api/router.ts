@@ -1,13 +1,19 @@
-/** Finds the route of a request, calls it, and makes JSON of what it returns. Has the list of all routes. */
-import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
+/** Has the list of all routes of the API, and adds them to the service: each is called with its context, and returns JSON. */
+import { Semaphore } from '@ottla/base/semaphore.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { ClusterMemory } from '@ottla/insight/cluster.ts'
+import { HttpError, type ServiceContext, streamResponse } from '@ottla/service/service.ts'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
-import { ApiFailure } from '@ottla/service/http-error.ts'
 import { GROUP_ROUTES } from './group-routes.ts'
 import { openApi } from './openapi.ts'
 import { RECORD_ROUTES } from './record-routes.ts'
-import type { ApiContext, Route } from './route.ts'
+import type { ApiCall, ApiContext, Route } from './route.ts'
 import { TOPIC_ROUTES } from './topic-routes.ts'
+
+const API = '/api/v1'
+/** At a time, for all users. Each takes several times the memory of its record, and others wait. */
+const OPENED_RECORDS_MAX = 8
 
 export const ROUTES: readonly Route[] = [
   {
@@ -24,89 +30,77 @@ export const ROUTES: readonly Route[] = [
   ...ACCESS_ROUTES,
 ]
 
-export interface ApiRequest {
-  readonly method: string
-  /** Behind `/api/v1`. */
-  readonly path: string
-  readonly query: URLSearchParams
-  readonly body: Uint8Array
+export function addApi(
+  routes: ServiceContext['routes'],
+  shared: Pick<ApiContext, 'reader' | 'readOnly' | 'traffic'>,
+): void {
+  const opening = new Semaphore({ permitsMax: OPENED_RECORDS_MAX })
+  // Each user has a client of their own, so no user gets what was cached for another.
+  const memories = new WeakMap<Client, ClusterMemory>()
+  for (const [path, same] of Map.groupBy(ROUTES, (route) => route.path)) {
+    // An empty name matches too: the brokers decide which names are valid.
+    routes.all(API + path.replaceAll(/\{(\w+)\}/g, ':$1{[^/]*}'), async ({ req, env }) => {
+      checkEncoding(req.path)
+      const route = routeFor(same, { method: req.method, path: req.path, readOnly: shared.readOnly })
+      const client = await env.client()
+      if (!memories.has(client)) memories.set(client, new ClusterMemory())
+      const part = (name: string): string => req.param(name) ?? ''
+      const call = { part, query: new URL(req.url).searchParams, body: jsonOf(await req.text()) }
+      return await respond(route, call, { ...shared, ...env, client, memory: memories.get(client)!, opening })
+    })
+  }
+  routes.all(`${API}/*`, ({ req }) => {
+    throw new HttpError(
+      404,
+      `There is no ${req.path.slice(API.length) || API}; ${API}/openapi.json describes what there is`,
+    )
+  })
 }
 
-/** Rejects with ApiFailure or an error of the client library. */
-export async function answerApi(request: ApiRequest, context: ApiContext): Promise<HttpAnswer> {
-  const { route, parts } = routeOf(request)
-  if (context.readOnly && route.method !== 'GET' && route.changes !== false) {
-    throw new ApiFailure(403, 'This console changes nothing: it is in read-only mode')
+/** Chooses among the routes of one path. */
+function routeFor(
+  same: readonly Route[],
+  { method, path, readOnly }: { method: string; path: string; readOnly: boolean },
+): Route {
+  const route = same.find((one) => one.method === method)
+  if (route === undefined) {
+    const allow = same.map((one) => one.method)
+    throw new HttpError(405, `${path.slice(API.length)} answers to ${allow.join(', ')}`, { allow })
   }
-  const part = (name: string): string => parts[name] ?? ''
-  const answer = route.answer({ part, query: request.query, body: jsonOf(request.body) }, context)
-  if (Symbol.asyncIterator in answer) {
-    return { status: 200, contentType: 'application/x-ndjson', body: await begun(answer) }
+  if (readOnly && route.method !== 'GET' && route.changes !== false) {
+    throw new HttpError(403, 'This console changes nothing: it is in read-only mode')
   }
+  return route
+}
+
+async function respond(route: Route, call: ApiCall, context: ApiContext): Promise<Response> {
+  const answer = route.answer(call, context)
+  if (Symbol.asyncIterator in answer) return await streamResponse(answer, 'application/x-ndjson')
   // A change that has failed may be carried out in part, or later.
   const value = await answer.finally(() => {
     if (route.method !== 'GET') context.memory.forget()
   })
-  if (value === undefined) return { status: 204, contentType: 'application/json', body: '' }
-  return { status: 200, contentType: 'application/json', body: JSON.stringify(value) }
+  const headers = { 'content-type': 'application/json' }
+  if (value === undefined) return new Response(null, { status: 204, headers })
+  return new Response(JSON.stringify(value), { headers })
 }
 
-function routeOf({ method, path }: ApiRequest): { route: Route; parts: Record<string, string> } {
-  const segments = path.split('/')
-  const matching = ROUTES.map((route) => ({ route, parts: partsOf(route.path.split('/'), segments) }))
-  const found = matching.flatMap(({ route, parts }) => (parts === null ? [] : [{ route, parts }]))
-  const asked = method === 'HEAD' ? 'GET' : method
-  const one = found.find(({ route }) => route.method === asked)
-  if (one !== undefined) return one
-  if (found.length === 0) throw new ApiFailure(404, `There is no ${path}; /api/v1/openapi.json describes what there is`)
-  const allow = found.map(({ route }) => route.method)
-  throw new ApiFailure(405, `${path} answers to ${allow.join(', ')}`, { allow })
-}
-
-/** Null if the path is another one. */
-function partsOf(pattern: readonly string[], segments: readonly string[]): Record<string, string> | null {
-  if (pattern.length !== segments.length) return null
-  const parts: Record<string, string> = {}
-  for (const [i, wanted] of pattern.entries()) {
-    const segment = segments[i]!
-    if (wanted.startsWith('{')) parts[wanted.slice(1, -1)] = decoded(segment)
-    else if (wanted !== segment) return null
-  }
-  return parts
-}
-
-function decoded(segment: string): string {
-  try {
-    return decodeURIComponent(segment)
-  } catch {
-    throw new ApiFailure(400, `"${segment}" is not percent-encoded UTF-8`)
+/** The router would take a malformed parameter literally, and so name another topic or group. */
+function checkEncoding(path: string): void {
+  for (const segment of path.split('/')) {
+    try {
+      decodeURIComponent(segment)
+    } catch {
+      throw new HttpError(400, `"${segment}" is not percent-encoded UTF-8`)
+    }
   }
 }
 
-function jsonOf(body: Uint8Array): unknown {
-  if (body.length === 0) return null
+function jsonOf(text: string): unknown {
+  if (text === '') return null
   try {
-    return JSON.parse(Buffer.from(body).toString())
+    return JSON.parse(text)
   } catch (error) {
-    throw new ApiFailure(400, `The body is not JSON: ${(error as Error).message}`)
+    throw new HttpError(400, `The body is not JSON: ${(error as Error).message}`)
   }
-}
-
-/**
- * An error before the first line gets a status of its own. This is no generator, as one that nobody has read would not end the lines
- * when the browser leaves.
- */
-export async function begun(lines: AsyncIterable<string>): Promise<AsyncIterable<string>> {
-  const iterator = lines[Symbol.asyncIterator]()
-  let first: IteratorResult<string> | null = await iterator.next()
-  const next = async (): Promise<IteratorResult<string>> => {
-    const line = first
-    first = null
-    return line ?? (await iterator.next())
-  }
-  const end = async (): Promise<IteratorResult<string>> => {
-    await iterator.return?.()
-    return { done: true, value: undefined }
-  }
-  return { [Symbol.asyncIterator]: () => ({ next, return: end }) }
 }

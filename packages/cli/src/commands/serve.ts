@@ -1,0 +1,55 @@
+/** Owns `ottla serve`: runs one service of `ottla start` without a broker, until the user interrupts it. */
+import { aborted } from '@ottla/base/deferred.ts'
+import { NodeLogger } from '@ottla/base/logging/node-logger.ts'
+import { serveAlone } from '@ottla/server/standalone.ts'
+import { parsePair, parseWhole, UsageError } from '../arguments.ts'
+import { clientProperties } from '../client-properties.ts'
+import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { resolveBootstrap } from '../named-clusters.ts'
+
+interface ServeOptions extends BrokerOptions {
+  readonly listen: string
+  readonly config?: string
+  readonly set?: readonly string[]
+}
+
+const PASSWORD_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
+const PORT_MAX = 65_535
+
+export async function serve(context: CommandContext, name: string, options: ServeOptions): Promise<void> {
+  const { streams, clock, signal, clientSettings = {}, clustersFile = () => null } = context
+  const { tls = null, sasl, ...clientOptions } = clientSettings
+  const mechanisms = PASSWORD_MECHANISMS.filter((one) => one === sasl?.mechanism)
+  if (sasl !== undefined && mechanisms.length === 0) {
+    throw new UsageError('Cannot serve with OAUTHBEARER: callers authenticate with a password, so use PLAIN or SCRAM')
+  }
+  const { host, port } = addressOf(options.listen)
+  const ofFile = options.config === undefined ? [] : await settingsIn(context, options.config)
+  const settings = Object.fromEntries([...ofFile, ...(options.set ?? []).map(parsePair)])
+  // Callers authenticate as themselves. The command's own credentials only check here that the cluster can be reached.
+  await (await context.openClient(options.bootstrap))[Symbol.asyncDispose]()
+  const cluster = {
+    bootstrap: resolveBootstrap(options.bootstrap, clustersFile),
+    clientOptions,
+    mechanisms,
+    tls,
+    identity: tls?.identity ?? null,
+    shortcuts: [],
+  }
+  const logger = new NodeLogger({ clock, level: 'info', format: 'human', write: (line) => streams.writeError(line) })
+  await using service = await serveAlone(name, { host, port, cluster, settings, logger })
+  await print(context, `ready http://${host.includes(':') ? `[${host}]` : host}:${service.port}\n`)
+  await aborted(signal)
+}
+
+async function settingsIn(context: CommandContext, path: string): Promise<[string, string][]> {
+  const values = await clientProperties(context, path)
+  const names = [...values.keys()].filter((name) => !name.startsWith('config.providers'))
+  return names.map((name) => [name, values.get(name)!])
+}
+
+function addressOf(text: string): { host: string; port: number } {
+  const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text) ?? []
+  if (port === undefined) throw new UsageError(`Cannot use --listen "${text}": it needs the form HOST:PORT`)
+  return { host: bracketed ?? plain!, port: parseWhole(port, { min: 0, max: PORT_MAX }) }
+}

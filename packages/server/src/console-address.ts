@@ -1,0 +1,84 @@
+/** Logs where the console of `ottla start` is. Without `--http` it also opens a port that only this machine can reach. */
+import { type Connection, NetworkError } from '@ottla/base/network/network.ts'
+import { NodeNetwork } from '@ottla/base/network/node-network.ts'
+import { type BrokerConfig, isEveryAddress, isLoopback, type Listener } from '@ottla/broker/config.ts'
+import { BrowserConnections } from '@ottla/broker/network/browser-connections.ts'
+import { bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/start-options.ts'
+import type { ServingAddresses } from './host/broker-access.ts'
+import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
+
+const LOOPBACK = '127.0.0.1'
+/** The console of a broker on port 9092 is also on port 8092, where earlier versions had it. */
+const BELOW_CLIENT_PORT = 1_000
+const LOWEST_PORT = 1_024
+
+const CLOSED =
+  'The console for the browser lets nobody in, as it has no login for OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
+
+/** Of several processes only the first does this. The result closes the port. */
+export async function announceConsole(
+  options: StartOptions,
+  { host, port, bootstrap }: ServingAddresses & { readonly host: HttpServices },
+): Promise<Disposable> {
+  const clientPort = port ?? Number(/:(\d+)(?:,|$)/.exec(bootstrap)![1])
+  const localPort = clientPort - BELOW_CLIENT_PORT
+  const isWanted = options.http === undefined && options.port !== 0 && localPort >= LOWEST_PORT
+  const local = isWanted ? await listenLocally(host, localPort) : null
+  const { config } = configFor(options)
+  const url = consoleUrl(options, clientPort)
+  const place = url === null ? onlyHere(local === null ? null : localPort) : `The console for the browser is at ${url}`
+  options.ports?.logger?.info(lacksPasswords(config, listenerForUsers(config)) ? CLOSED : place)
+  return local ?? { [Symbol.dispose]() {} }
+}
+
+/** Null if another application has the port. Nothing is missing then. */
+async function listenLocally(host: HttpServices, port: number): Promise<Disposable | null> {
+  const browsers = new BrowserConnections((request) => host.answer(request))
+  const accept = (socket: Connection): void => browsers.take({ socket, begin: null, principal: null })
+  try {
+    const listening = await new NodeNetwork().listen({ host: LOOPBACK, port, accept })
+    return {
+      [Symbol.dispose]() {
+        listening.stop()
+        browsers[Symbol.dispose]()
+      },
+    }
+  } catch (error) {
+    if (!(error instanceof NetworkError)) throw error
+    return null
+  }
+}
+
+function onlyHere(port: number | null): string {
+  const place = port === null ? 'serves' : `is at http://${LOOPBACK}:${port}, for`
+  return `The console for the browser ${place} this machine only: set console.token to serve others`
+}
+
+/**
+ * The address of the console for a browser. `firstPort` is the real port of the first listener. Null if nobody gets an answer there: without a
+ * login, a certificate or a token the console serves only this machine, at a loopback address, for which no certificate is made.
+ */
+export function consoleUrl(options: StartOptions, firstPort: number): string | null {
+  const { config } = configFor(options)
+  for (const listener of byPreference(config)) {
+    const url = urlAt(listener, config, firstPort)
+    if (url !== null) return url
+  }
+  return null
+}
+
+function urlAt(listener: Listener, config: BrokerConfig, firstPort: number): string | null {
+  const port = listener === config.listeners[0] ? firstPort : listener.bindPort
+  if (lacksPasswords(config, listener)) return null
+  const { bindHost } = listener
+  const host = isEveryAddress(bindHost) ? '127.0.0.1' : bindHost
+  if (!knowsPeople(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
+  // A certificate is for the name that clients are told.
+  if (hasTls(listener)) return `https://${bracketed(listener.advertisedHost)}:${listener.advertisedPort || port}`
+  return `http://${bracketed(host)}:${port}`
+}
+
+function knowsPeople(config: BrokerConfig, listener: Listener): boolean {
+  const namesPeople = hasTls(listener) && config.clientAuth(listener.name, { hasSasl: false }) !== 'none'
+  return hasSasl(listener) || namesPeople || config.text('console.token') !== null
+}

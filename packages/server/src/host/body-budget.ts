@@ -1,0 +1,89 @@
+/** Bounds the memory that the bodies of one service's requests and answers take outside its thread. That memory is the broker's. */
+import type { HttpRequest } from '@ottla/base/network/http-server.ts'
+import { HttpError } from '@ottla/service/host.ts'
+
+/** A record of the default size fits in, also in base64. */
+const BODY_BYTES_MAX = 16 * 1024 * 1024
+/** Of all requests together, from their start until the thread has answered them. */
+const BODIES_BYTES_MAX = 64 * 1024 * 1024
+/** In addition, for small requests: large records must not block the change of a setting. */
+const SMALL_BYTES_MAX = 64 * 1024
+const SMALL_BODIES_BYTES_MAX = 4 * 1024 * 1024
+/** One caller may send slowly, and gets only a part of the budget. */
+const CALLER_DIVISOR = 2
+/** Of all answers that callers have not read yet. A larger answer is sent alone. */
+const ANSWERS_LENGTH_MAX = 256 * 1024 * 1024
+
+export class BodyBudget {
+  readonly #service: string
+  /** Of the requests that the thread has not answered, by their ids. */
+  readonly #bodies = new Map<number, { readonly caller: string; readonly bytes: number }>()
+  #bodiesBytes = 0
+  #answersLength = 0
+
+  constructor(service: string) {
+    this.#service = service
+  }
+
+  /** The requests that hold a part of the budget. */
+  ids(): number[] {
+    return [...this.#bodies.keys()]
+  }
+
+  /** Reads the body, which counts until `release`. Returns the error if it is too large, or does not fit now. */
+  async read(request: HttpRequest, id: number): Promise<Buffer<ArrayBuffer> | HttpError> {
+    const { headers, body } = request
+    if (!hasBody(request)) return Buffer.alloc(0)
+    const bytesMax = Number(headers['content-length'] ?? BODY_BYTES_MAX)
+    if (bytesMax > BODY_BYTES_MAX) return tooLarge()
+    const budgetBytes = BODIES_BYTES_MAX + (bytesMax > SMALL_BYTES_MAX ? 0 : SMALL_BODIES_BYTES_MAX)
+    const caller = `${request.remoteAddress} ${headers['authorization'] ?? ''}`
+    if (this.#bodiesBytes + bytesMax > budgetBytes || this.#bytesOf(caller) + bytesMax > budgetBytes / CALLER_DIVISOR) {
+      return new HttpError(503, `The ${this.#service} takes other large requests now: try again`)
+    }
+    this.#bodiesBytes += bytesMax
+    this.#bodies.set(id, { caller, bytes: bytesMax })
+    let found: Buffer | null = null
+    try {
+      found = await body(bytesMax)
+      return (found as Buffer<ArrayBuffer> | null) ?? tooLarge()
+    } finally {
+      if (found === null) this.release(id)
+    }
+  }
+
+  /** Idempotent. */
+  release(id: number): void {
+    this.#bodiesBytes -= this.#bodies.get(id)?.bytes ?? 0
+    this.#bodies.delete(id)
+  }
+
+  /** The answer counts until `gone` aborts. Returns the error if it does not fit now. */
+  admitAnswer({ length }: string | Uint8Array, gone: AbortSignal): HttpError | null {
+    if (length <= SMALL_BYTES_MAX || gone.aborted) return null
+    if (this.#answersLength > 0 && this.#answersLength + length > ANSWERS_LENGTH_MAX) {
+      return new HttpError(503, `The ${this.#service} sends other large answers now: try again`)
+    }
+    this.#answersLength += length
+    const release = (): void => {
+      this.#answersLength -= length
+    }
+    gone.addEventListener('abort', release, { once: true })
+    return null
+  }
+
+  #bytesOf(caller: string): number {
+    const own = this.#bodies.values().filter((body) => body.caller === caller)
+    return own.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+}
+
+function tooLarge(): HttpError {
+  return new HttpError(413, `The request is too large: it may have ${BODY_BYTES_MAX} bytes`)
+}
+
+/** Most DELETE requests have none, and take nothing of the budget. */
+export function hasBody({ method, headers }: HttpRequest): boolean {
+  const isSent = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
+  return isSent && method !== 'GET' && method !== 'HEAD'
+}

@@ -1,0 +1,73 @@
+/** The threads of the services that have been used in this process, and what they get from its brokers. */
+import { NodeLogger } from '@ottla/base/logging/node-logger.ts'
+import type { HttpRequest } from '@ottla/base/network/http-server.ts'
+import { nodeBackgroundThreads as threads } from '@ottla/base/threads/node-background-thread.ts'
+import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemTimers as timers } from '@ottla/base/time/node-timers.ts'
+import type { Broker } from '@ottla/broker/broker.ts'
+import { configFor, type StartOptions } from '@ottla/broker/start-options.ts'
+import type { ForwardedCaller, Traffic } from '@ottla/service/host.ts'
+import { type ServiceEntry, settingsOf } from '../services.ts'
+import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
+import { ServiceThread } from './service-thread.ts'
+
+const THIS_MACHINE = ['127.0.0.1', '::1']
+
+export interface ServingBrokers extends ServingAddresses {
+  readonly traffic: () => Promise<Traffic>
+  /** Of a broker in this process. The supervisor has none, and only callers on this machine. */
+  readonly signPrincipal?: Broker['signPrincipal']
+}
+
+export class HostedServices implements AsyncDisposable {
+  readonly #stack = new AsyncDisposableStack()
+  readonly #options: StartOptions
+  readonly #brokers: ServingBrokers
+  readonly #access: BrokerAccess
+  readonly #threads = new Map<string, ServiceThread>()
+
+  /** Rejects with ConfigError. */
+  static async open(options: StartOptions, brokers: ServingBrokers): Promise<HostedServices> {
+    return new HostedServices(options, brokers, await BrokerAccess.open(options, brokers))
+  }
+
+  private constructor(options: StartOptions, brokers: ServingBrokers, access: BrokerAccess) {
+    this.#options = options
+    this.#brokers = brokers
+    this.#access = this.#stack.use(access)
+  }
+
+  /** After a change of the certificates it is a new one. The old one completes its answers, and ends when it is idle. */
+  threadOf(service: ServiceEntry): ServiceThread {
+    const { addresses } = this.#access
+    const known = this.#threads.get(service.name)
+    if (known?.config.cluster === addresses.cluster) return known
+    const { config } = configFor(this.#options)
+    const settings = settingsOf(service, (name) => (config.isSet(name) ? config.text(name) : null))
+    const thread = new ServiceThread({
+      config: { name: service.name, settings, ...addresses },
+      threads,
+      timers,
+      logger: this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
+      traffic: this.#brokers.traffic,
+      callerOf: (request) => this.#callerOf(request),
+    })
+    this.#threads.set(service.name, this.#stack.use(thread))
+    return thread
+  }
+
+  async metrics(): Promise<string> {
+    return (await Promise.all(Array.from(this.#threads.values(), (thread) => thread.metrics()))).join('')
+  }
+
+  #callerOf({ remoteAddress: address, principal }: HttpRequest): ForwardedCaller | null {
+    // The brokers see this address anyway.
+    if (principal === null && THIS_MACHINE.includes(address)) return null
+    const signed = this.#brokers.signPrincipal?.({ address, principal }) ?? null
+    return signed && { address, principal, signed }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack.disposeAsync()
+  }
+}

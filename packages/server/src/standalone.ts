@@ -1,0 +1,72 @@
+/**
+ * Runs one service without a broker, against any Kafka: `ottla serve`. It has the same thread, guard and limits as in `ottla start`,
+ * and is at the root of its own port, beside /live, /ready and /metrics.
+ */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import { nearest } from '@ottla/base/nearest.ts'
+import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/network/http-server.ts'
+import { nodeBackgroundThreads as threads } from '@ottla/base/threads/node-background-thread.ts'
+import { systemTimers as timers } from '@ottla/base/time/node-timers.ts'
+import type { ClusterAddress } from '@ottla/service/host.ts'
+import { ServiceThread } from './host/service-thread.ts'
+import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './services.ts'
+
+export interface StandaloneOptions {
+  readonly host: string
+  /** 0 takes a free port. */
+  readonly port: number
+  readonly cluster: ClusterAddress
+  /** With their prefix, as `ottla start` takes them. */
+  readonly settings: Readonly<Record<string, string>>
+  readonly logger: Logger
+}
+
+/** There is no such service, or it cannot start with its settings. */
+export class ServiceError extends Error {
+  override readonly name = 'ServiceError'
+}
+
+/** Resolves when the service is loaded and listens. Rejects with ServiceError or NetworkError; nothing is left running then. */
+export async function serveAlone(
+  name: string,
+  { host, port, cluster, settings, logger }: StandaloneOptions,
+): Promise<AsyncDisposable & { readonly port: number }> {
+  const entry = entryNamed(name)
+  checkSettings(entry, settings)
+  const config = { name, cluster, settings: settingsOf(entry, (setting) => settings[setting] ?? null) }
+  await using stack = new AsyncDisposableStack()
+  const thread = stack.use(new ServiceThread({ config, threads, timers, logger }))
+  await thread.load().catch((cause: Error) => {
+    throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
+  })
+  const server = stack.use(await HttpServer.listen({ host, port, answer: (request) => answer(thread, request) }))
+  const running = stack.move()
+  return { port: server.port, [Symbol.asyncDispose]: () => running.disposeAsync() }
+}
+
+function entryNamed(name: string): ServiceEntry {
+  const entry = SERVICES.find((one) => one.name === name)
+  if (entry !== undefined) return entry
+  throw new ServiceError(`There is no service "${name}": give one of ${SERVICES.map((one) => one.name).join(', ')}`)
+}
+
+function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['settings']): void {
+  const known = settingNames(entry)
+  const unknown = Object.keys(settings).find((name) => !known.includes(name))
+  if (unknown !== undefined) {
+    const meant = nearest(unknown, known)
+    const advice = meant === null ? `it has ${known.join(', ')}` : `did you mean "${meant}"?`
+    throw new ServiceError(`The ${entry.name} has no setting "${unknown}": ${advice}`)
+  }
+  const token = `${entry.name}.token`
+  if (settings[token] === '') throw new ServiceError(`Cannot use ${token}: expected a text that is not empty`)
+}
+
+async function answer(thread: ServiceThread, request: HttpRequest): Promise<HttpAnswer> {
+  const path = request.url.split('?', 1)[0]!
+  if (path === '/metrics')
+    return { status: 200, contentType: 'text/plain; version=0.0.4', body: await thread.metrics() }
+  if (path === '/live' || path === '/ready')
+    return { status: 200, contentType: 'text/plain', body: `${path.slice(1)}\n` }
+  return await thread.answer(request)
+}

@@ -1,0 +1,13 @@
+/** The entry point for a host of services: what it needs to reject a request before it starts a thread. It loads no router. */
+export { blockOf } from './address-block.ts'
+export { errorAnswer } from './answers.ts'
+export { guard, isTokenGiven, rulesAt } from './guard.ts'
+export { HttpError } from './http-error.ts'
+export type {
+  ClusterAddress,
+  ForwardedCaller,
+  SaslMechanism,
+  ServiceConfig,
+  ServiceRequest,
+  Traffic,
+} from './service-config.ts'

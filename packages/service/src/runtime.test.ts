@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import { Broker } from '@ottla/broker/broker.ts'
+import { ServiceRuntime } from './runtime.ts'
+import { HttpError, type Service } from './service.ts'
+import type { ClusterAddress, ServiceRequest } from './service-config.ts'
+
+async function open(service: Service, given: Partial<ClusterAddress> = {}) {
+  const logger = new MemoryLogger()
+  const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [], ...given }
+  const config = { name: 'sample', settings: { switch: 'perhaps' }, cluster }
+  const runtime = await ServiceRuntime.open(service, config, { logger, traffic: async () => null })
+  const ask = async (url: string, more: Partial<ServiceRequest> = {}) => {
+    const gone = new AbortController()
+    const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array(), ...more }
+    const { status, headers = {}, body } = await runtime.answer(request, gone.signal)
+    gone.abort()
+    return { status, headers, text: Buffer.from(body as Uint8Array).toString() }
+  }
+  return { ask, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
+}
+
+const hello: Service = ({ routes }) => void routes.all('/', (c) => c.text(`hello ${c.env.user}`))
+
+test('no route runs before the brokers have accepted the password, even if it uses no client', async () => {
+  const settings = {
+    'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
+    'sasl.enabled.mechanisms': 'PLAIN',
+    'listener.name.plaintext.plain.sasl.jaas.config': 'a.PlainLoginModule required user_alice="right";',
+  }
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
+  await using service = await open(hello, { bootstrap: broker.bootstrap, mechanisms: ['PLAIN'] })
+  const as = (credentials: string) => ({ headers: { authorization: `Basic ${btoa(credentials)}` } })
+  assert.equal((await service.ask('/', as('alice:wrong'))).status, 401)
+  assert.equal((await service.ask('/', as('alice:right'))).text, 'hello alice')
+})
+
+test('a service has the guard and the security headers without a line of its own', async () => {
+  await using service = await open(hello)
+  const { headers } = await service.ask('/')
+  assert.match(headers['content-security-policy']!, /^default-src 'none'/)
+  assert.equal(headers['cache-control'], 'no-store')
+  const rejected = await service.ask('/', { isLocal: false })
+  assert.match(rejected.text, /The sample is not served to other machines.*set sample\.token/)
+  assert.equal((await service.ask('/', { headers: { host: 'rebound.example' } })).status, 403)
+  assert.equal((await service.ask('/', { method: 'POST', headers: { 'sec-fetch-site': 'cross-site' } })).status, 403)
+})
+
+test('what a route throws becomes a JSON error, and only a bug is logged', async () => {
+  await using service = await open(({ routes }) => {
+    routes.get('/taken', () => Promise.reject(new HttpError(409, 'Taken')))
+    routes.get('/bug', () => Promise.reject('planted'))
+  })
+  const answers = await Array.fromAsync(['/taken', '/bug?secret', '/other'], (url) => service.ask(url))
+  assert.deepEqual(
+    answers.map(({ status, text }) => `${status} ${JSON.parse(text).message}`),
+    ['409 Taken', '500 planted', '404 There is no /other'],
+  )
+  assert.equal((await service.ask('/taken', { method: 'TRACE' })).status, 405)
+  assert.deepEqual(
+    service.logger.lines.map(({ fields }) => fields['request']),
+    ['GET /bug'],
+  )
+})
+
+test('a setting that is neither true nor false fails the start', async () => {
+  await assert.rejects(
+    open(({ settings }) => void settings.boolean('switch')),
+    /Cannot use sample\.switch=perhaps: expected true or false/,
+  )
+})

@@ -1,0 +1,127 @@
+/**
+ * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket
+ * and no thread. The host gives it whole requests, and bounds their size.
+ */
+import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
+import type { Client } from '@ottla/client/client.ts'
+import { AuthenticationError } from '@ottla/client/errors.ts'
+import { Hono } from 'hono'
+import { HTTPException } from 'hono/http-exception'
+import { errorAnswer, withHeaders } from './answers.ts'
+import { CallerClients } from './caller-clients.ts'
+import { guard, rulesAt } from './guard.ts'
+import { HttpError } from './http-error.ts'
+import type { Caller, Service, ServiceContext } from './service.ts'
+import type { ServiceConfig, ServiceRequest } from './service-config.ts'
+import { ServiceMetrics } from './service-metrics.ts'
+import { ServiceSettings } from './service-settings.ts'
+
+/** What the host gives to a service. */
+export type RuntimePorts = Pick<ServiceContext, 'logger' | 'traffic'>
+
+/** A URL needs one. Routes see the real name in the Host header. */
+const ORIGIN = 'http://service'
+
+export class ServiceRuntime implements AsyncDisposable {
+  readonly #config: ServiceConfig
+  readonly #logger: RuntimePorts['logger']
+  /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
+  readonly #routes = new Hono<{ Bindings: Caller }>({ getPath: ({ url }) => new URL(url).pathname })
+  readonly #metrics: ServiceMetrics
+  /** By the listener at which the callers connect; an empty name for other addresses. */
+  readonly #clients = new Map<string, CallerClients>()
+
+  /** Rejects with what the service throws. */
+  static async open(service: Service, config: ServiceConfig, ports: RuntimePorts): Promise<ServiceRuntime> {
+    const runtime = new ServiceRuntime(config, ports)
+    const settings = new ServiceSettings(config.name, config.settings)
+    await service({ ...ports, settings, routes: runtime.#routes, metrics: runtime.#metrics })
+    return runtime
+  }
+
+  private constructor(config: ServiceConfig, { logger }: RuntimePorts) {
+    this.#config = config
+    this.#logger = logger
+    this.#metrics = new ServiceMetrics(config.name)
+    this.#routes.notFound(({ req }) => {
+      throw new HttpError(404, `There is no ${req.path}`)
+    })
+    this.#routes.onError((error) => {
+      // From hono's own middleware. All other errors are for `answer`.
+      if (error instanceof HTTPException) return error.getResponse()
+      throw error
+    })
+  }
+
+  /** Never rejects. `gone` must abort when the caller has disconnected or has the whole answer: its client is in use until then. */
+  async answer(request: ServiceRequest, gone: AbortSignal): Promise<HttpAnswer> {
+    try {
+      return await this.#route(request, gone)
+    } catch (error) {
+      const answer = errorAnswer(error)
+      if (answer.status === 500 && !gone.aborted) {
+        const fields = { request: `${request.method} ${request.url.split('?', 1)[0]}`, error }
+        this.#logger.error(
+          `A request to the ${this.#config.name} failed: if this repeats, please report this error`,
+          fields,
+        )
+      }
+      return answer
+    }
+  }
+
+  /** In Prometheus' text format. */
+  metrics(): string {
+    return this.#metrics.text()
+  }
+
+  async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpAnswer> {
+    const rules = rulesAt(this.#config, request.listener)
+    const user = { login: guard(request, rules), caller: request.caller ?? null }
+    const clients = getOrInsert(this.#clients, request.listener ?? '', () => new CallerClients(rules))
+    let opened: Promise<Client> | null = null
+    const client = (): Promise<Client> => {
+      opened ??= clients.of(user, signal)
+      return opened
+    }
+    // Only the brokers can check a password, and no route may run before that, whether or not it uses the client.
+    if (user.login !== null) await client()
+    if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
+    const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
+    try {
+      return await answerOf(await this.#routes.fetch(fetchRequestOf(request, signal), { client, user: name, signal }))
+    } catch (error) {
+      if (error instanceof AuthenticationError) clients.doubt(user)
+      throw error
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const clients of this.#clients.values()) await clients[Symbol.asyncDispose]()
+  }
+}
+
+function fetchRequestOf({ method, url, headers, body }: ServiceRequest, signal: AbortSignal): Request {
+  // The Fetch API has no such request.
+  if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
+  // Some proxies send the whole URL. A path may begin with two slashes, and names no host then.
+  const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
+  if (parsed === null) throw new HttpError(400, 'The address of the request cannot be read')
+  // The HTTP server leaves out the body for HEAD, and needs it for the header content-length.
+  const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: body.length === 0 ? null : body, signal }
+  return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
+}
+
+async function answerOf(response: Response): Promise<HttpAnswer> {
+  const all = Object.fromEntries(response.headers)
+  const {
+    'content-type': contentType = 'text/plain',
+    'transfer-encoding': encoding,
+    'content-length': _,
+    ...headers
+  } = all
+  const stream = encoding === 'chunked' ? response.body : null
+  const body = stream ?? new Uint8Array(await response.arrayBuffer())
+  return withHeaders({ status: response.status, contentType, headers, body })
+}

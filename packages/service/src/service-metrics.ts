@@ -1,0 +1,29 @@
+/** The metrics of one service. `/metrics` has them as `ottla_SERVICE_NAME` while its thread runs. */
+import { Counter } from '@ottla/base/counters.ts'
+import { counter, gauge } from '@ottla/base/prometheus-text.ts'
+
+export class ServiceMetrics {
+  readonly #prefix: string
+  readonly #families = new Map<string, () => string>()
+
+  constructor(service: string) {
+    this.#prefix = `ottla_${service}_`
+  }
+
+  /** By Prometheus' convention the name ends in `_total`. */
+  counter(name: string, help: string): Counter {
+    const count = new Counter()
+    this.#families.set(name, () => counter(this.#prefix + name, help, count.value))
+    return count
+  }
+
+  /** `read` is called for each scrape. */
+  gauge(name: string, help: string, read: () => number): void {
+    this.#families.set(name, () => gauge(this.#prefix + name, help, read()))
+  }
+
+  /** In Prometheus' text format. */
+  text(): string {
+    return Array.from(this.#families.values(), (family) => family()).join('')
+  }
+}

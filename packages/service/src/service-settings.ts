@@ -1,0 +1,22 @@
+/** The settings of one service, by their names without its prefix: `read.only` of the console is `console.read.only`. */
+export class ServiceSettings {
+  readonly #service: string
+  readonly #values: ReadonlyMap<string, string>
+
+  constructor(service: string, values: Readonly<Record<string, string>>) {
+    this.#service = service
+    this.#values = new Map(Object.entries(values))
+  }
+
+  /** Null if it is not set. */
+  text(name: string): string | null {
+    return this.#values.get(name) ?? null
+  }
+
+  /** False if it is not set. Throws if it is neither true nor false. */
+  boolean(name: string): boolean {
+    const text = this.text(name) ?? 'false'
+    if (/^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'
+    throw new Error(`Cannot use ${this.#service}.${name}=${text}: expected true or false`)
+  }
+}

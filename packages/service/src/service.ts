@@ -1,0 +1,46 @@
+/**
+ * What a service is, and what it gets. A service is an HTTP API on top of a Kafka client, such as the console. It runs in a thread of
+ * `ottla start`, or alone with `ottla serve`, and cannot tell which. packages/server/README.md shows how to add one.
+ */
+import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Client } from '@ottla/client/client.ts'
+import type { Hono } from 'hono'
+import type { Traffic } from './service-config.ts'
+import type { ServiceMetrics } from './service-metrics.ts'
+import type { ServiceSettings } from './service-settings.ts'
+
+export { HttpError, orThrow } from './http-error.ts'
+export { streamResponse } from './stream-response.ts'
+export type { ServiceSettings, Traffic }
+
+/**
+ * Adds the routes. It is called when the thread starts, before the first request. The thread can end at any time, after a failure or
+ * when it is idle, so durable state belongs in topics.
+ */
+export type Service = (context: ServiceContext) => void | Promise<void>
+
+export interface ServiceContext {
+  /**
+   * Paths are relative to the service's own. A handler runs only for an authenticated caller, who is in `c.env`. What it throws becomes
+   * a JSON error: an HttpError with its status, an error of the client with the matching one, such as 403 if an ACL denies the request.
+   */
+  readonly routes: Hono<{ Bindings: Caller }>
+  readonly settings: ServiceSettings
+  readonly logger: Logger
+  readonly metrics: Pick<ServiceMetrics, 'counter' | 'gauge'>
+  /** Asks the brokers of this `ottla start`, which sum up their partitions. Null if the service runs alone. */
+  readonly traffic: () => Promise<Traffic | null>
+}
+
+/** Who has sent a request. */
+export interface Caller {
+  /**
+   * A client with the caller's identity, so the brokers apply the caller's ACLs and quotas. All requests of a caller share it: do not
+   * dispose it, and do not use it after `signal` has aborted.
+   */
+  readonly client: () => Promise<Client>
+  /** The SASL user, or the principal of the certificate without `User:`. Null if the cluster has no authentication. */
+  readonly user: string | null
+  /** Aborts when the caller has disconnected, or the response is complete. */
+  readonly signal: AbortSignal
+}
