@@ -3,6 +3,7 @@
  * its OpenAPI descriptions, and name its routes. This file has only types, so that pages in a browser can import it.
  */
 
+/** A broker, with its partitions and disks. */
 export interface BrokerSummary {
   readonly id: number
   readonly address: string

@@ -1,6 +1,7 @@
 /**
  * Connections of browsers and scripts at a listener for Kafka clients. Such a connection begins with an HTTP request, and a service
- * of `ottla start` answers it. Without services, one short answer says what this port is. Node's HTTP server is loaded with the first of them.
+ * of `ottla start` answers it. Without services, one short answer says what this port is. Node's HTTP server is loaded with the
+ * first such connection.
  */
 import type { HttpConnections } from '@ottla/base/network/http-connections.ts'
 import type { HttpHandler } from '@ottla/base/network/http-server.ts'
