@@ -55,8 +55,9 @@ export class GroupConsumer {
   readonly #batchSize: BatchSize
 
   /**
-   * Finds the coordinator and begins to join. The consumer misses no record that is sent after this has resolved: `from: 'end'` is the end at
-   * this moment. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if brokers cannot be reached.
+   * Finds the coordinator and begins to join. `from: 'end'` is the end at this moment, so a group's only member misses no record that is sent
+   * after this has resolved. Until the group has committed an offset of a partition, another member that gets it starts at the end at its own
+   * join. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if brokers cannot be reached.
    */
   static async join(
     client: Client,
