@@ -91,8 +91,8 @@ export class Transaction {
    *
    * The consumer needs `autoCommit: false`, because it would otherwise commit the offsets of aborted transactions;
    * without it the call rejects with RangeError. So it does for a negative offset, for `concurrency: { keys }`, and for a consumer without
-   * `concurrency` whose handler is running and is not the caller, unless `offsets` are given. If the consumer has lost the
-   * partition, the call rejects with ProtocolError. In all these cases the transaction fails.
+   * `concurrency` whose handler is running, unless that handler or a rebalance callback is the caller, or `offsets` are given. If the
+   * consumer has lost the partition, the call rejects with ProtocolError. In all these cases the transaction fails.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return refusedAfterEnd()

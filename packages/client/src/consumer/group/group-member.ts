@@ -100,6 +100,7 @@ export class GroupMember implements CallHost {
       deliveries,
       commits: this.#commits,
       identity,
+      isInCallback: () => this.#callbacks.isInside,
       signal,
     })
     this.#processing = new ProcessingTimeout(client.ports.timers, {
@@ -258,6 +259,8 @@ export class GroupMember implements CallHost {
     // Earlier commits may still be retried. They must end before the next member of the partition commits.
     await this.#commits.underWay
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
+    // A transaction of the callback may have taken the offsets, and aborted.
+    this.partitions.leaveBehind(left.filter((owned) => this.partitions.has(owned)))
     this.partitions.remove(left)
   }
 

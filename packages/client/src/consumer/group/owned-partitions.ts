@@ -41,7 +41,7 @@ export class OwnedPartitions {
   readonly #options: OwnedPartitionsOptions
   readonly #byKey = new Map<string, OwnedPartition>()
   /** A partition that went to another member, with records that the program got and did not commit. */
-  leftBehind: GroupPartition | null = null
+  leftBehind: OwnedPartition | null = null
   /** Partitions that the member gets are paused, too. */
   isPaused = false
   /** Notified when partitions are added, get their positions, or are removed. */
@@ -123,7 +123,7 @@ export class OwnedPartitions {
     this.#options.fetcher.remove(going.map(({ position }) => position).filter((position) => position !== null))
   }
 
-  /** The partitions go to other members. To be called after the last commit. */
+  /** The partitions go to other members. To be called after the last automatic commit. */
   leaveBehind(going: readonly OwnedPartition[]): void {
     this.leftBehind ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }

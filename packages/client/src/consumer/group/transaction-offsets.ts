@@ -26,6 +26,8 @@ export interface TransactionOffsetsOptions {
   readonly deliveries: Deliveries
   readonly commits: OffsetCommits
   readonly identity: () => MemberIdentity
+  /** Whether the caller is a rebalance callback. */
+  readonly isInCallback: () => boolean
   readonly signal: AbortSignal
 }
 
@@ -51,18 +53,29 @@ export class TransactionOffsets {
 
   /** The offsets of everything that is processed or that a loop has received, and of the caller's own record or batch. */
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
-    const { partitions, deliveries } = this.#options
+    const { partitions, deliveries, isInCallback } = this.#options
     const { callOfCaller: call, reader } = deliveries
     if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
+    // Handlers may continue between two attempts. The transaction lacks the output of their records.
+    const atCall = partitions.all.map((owned) => ({
+      owned,
+      offset: owned.uncommitted({ withHanded: true }),
+      generation: owned.progress.generation,
+      hasRecords: owned.progress.hasUncommittedRecords,
+    }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
-      const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? partitions.leftBehind
+      const { leftBehind } = partitions
+      // Only `onRevoked` may still commit a revoked partition: for any other caller, it may have discarded the output.
+      const isRevoking = leftBehind !== null && partitions.has(leftBehind) && isInCallback()
+      const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : leftBehind)
       partitions.leftBehind = null
       if (gone !== null) throw this.#lost(gone)
-      return partitions.all.map((owned) => {
+      return atCall.map(({ owned, offset, generation, hasRecords }) => {
+        if (!partitions.has(owned)) return null
         if (owned === call?.delivery.owned) return call.offset
-        return hasAllTopics || owned.progress.hasUncommittedRecords ? owned.uncommitted({ withHanded: true }) : null
+        return owned.progress.generation === generation && (hasAllTopics || hasRecords) ? offset : null
       })
     })
   }
@@ -78,11 +91,11 @@ export class TransactionOffsets {
 
   /**
    * A worker that the handler waits for has sent the output of its record, and a timer has not. The two cannot be distinguished, and a wrong
-   * guess would repeat or lose the record.
+   * guess would repeat or lose the record. A rebalance callback is no such worker, and a member that has left fails with its own error.
    */
   #checkNoHandlerRuns(): void {
-    const { group, deliveries } = this.#options
-    if (!deliveries.handled.some(({ isBusy }) => isBusy)) return
+    const { group, deliveries, isInCallback, signal } = this.#options
+    if (isInCallback() || signal.aborted || !deliveries.handled.some(({ isBusy }) => isBusy)) return
     throw new UsageError(
       `Cannot send offsets of group "${group}" to a transaction from outside of the running handler: ` +
         "it is unknown whether the transaction includes its record; give the handler's context, or the offsets",

@@ -1,0 +1,95 @@
+/** `sendOffsets(consumer)` while the member moves on: in a rebalance, between two attempts, and after the member has left. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { settled } from '../fake-broker.ts'
+import { Producer } from '../producer/producer.ts'
+import { serveTransactions } from '../producer/transaction-world.ts'
+import { classicWorld, END, places } from './group-world.ts'
+
+/** An application that collects records, and writes them in one transaction. */
+async function collecting(onRevoked = (flush: () => Promise<void>) => flush()) {
+  const it = await classicWorld()
+  const served = serveTransactions(it, 2)
+  // A connection learns the broker's APIs when it opens.
+  it.broker.hangUp()
+  await it.time.run(1000)
+  it.script.assigned = places(0, 1)
+  const producer = new Producer(it.client, { transactionalId: 'copy' })
+  const collected: string[] = []
+  const flush = async (): Promise<void> =>
+    await producer.transaction(async (transaction) => {
+      for (const value of collected.splice(0)) void transaction.send('t', { partition: 2, value })
+      await transaction.sendOffsets(consumer)
+    })
+  const consumer = await it.join({ autoCommit: false, processingTimeoutMs: 20_000, onRevoked: () => onRevoked(flush) })
+  return { ...it, served, id: served.id, consumer, collected, flush }
+}
+
+for (const isBusy of [false, true]) {
+  test(`onRevoked commits the collected records while the handler of another partition is ${isBusy ? 'running' : 'idle'}`, async () => {
+    const { time, script, consumer, collected, id } = await collecting()
+    consumer.pause(places(1))
+    const reading = consumer.forEach(async ({ partition, offset }) => {
+      if (isBusy && partition === 1 && offset === 2) await time.sleep(10_000)
+      collected.push(`${partition}:${offset}`)
+    })
+    await time.run(1000)
+    consumer.resume()
+    await time.run(1000)
+    script.assigned = places(1)
+    script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    await time.run(5000)
+    assert.deepEqual(Object.fromEntries(id.offsets), { 'g 0': END, 'g 1': isBusy ? 2 : END })
+    assert.equal(id.committed.length, END + (isBusy ? 2 : END))
+    await time.run(5000)
+    await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+    assert.deepEqual([id.committed.length, id.offsets.get('g 1')], [2 * END, END])
+  })
+}
+
+test('records of a revoked partition are not committed from outside of onRevoked, nor after its transaction has aborted', async () => {
+  const { time, script, served, consumer, collected, flush, id } = await collecting(async (own) => {
+    await time.sleep(5000)
+    await own().catch(() => {})
+  })
+  const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
+  await time.run(1000)
+  script.assigned = places(1)
+  script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await time.run(4000)
+  await assert.rejects(settled(time, flush(), 100), /lost "t-0"/)
+  served.script.before = (api) => (api === 'TxnOffsetCommit' ? 'GROUP_AUTHORIZATION_FAILED' : null)
+  await time.run(5000)
+  await assert.rejects(settled(time, flush(), 100), /lost "t-0"/)
+  assert.equal(id.offsets.size, 0)
+  await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
+})
+
+test('a retried commit includes no record that was processed after the call', async () => {
+  const { time, served, consumer, collected, flush, id } = await collecting()
+  consumer.pause(places(1))
+  const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
+  await time.run(1000)
+  let refusals = 0
+  served.script.before = (api) => {
+    if (api !== 'TxnOffsetCommit' || refusals === 4) return null
+    refusals++
+    consumer.resume()
+    return 'ILLEGAL_GENERATION'
+  }
+  await settled(time, flush(), 10_000)
+  assert.deepEqual([id.committed.length, collected.length], [END, END])
+  assert.deepEqual(Object.fromEntries(id.offsets), { 'g 0': END, 'g 1': 0 })
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+test('after the member has left, the error is the lost partition, although a handler is still running', async () => {
+  const { time, consumer, flush } = await collecting()
+  const reading = assert.rejects(
+    consumer.forEach(async () => await time.sleep(60_000)),
+    { name: 'ProcessingTimeoutError' },
+  )
+  await time.run(50_000)
+  await assert.rejects(settled(time, flush(), 1000), { error: 'ILLEGAL_GENERATION' })
+  await settled(time, reading, 20_000)
+})
