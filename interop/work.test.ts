@@ -3,6 +3,7 @@
  * with 20 others, and once with 2,000. A promise is broken if a loop goes through all of them.
  */
 import assert from 'node:assert/strict'
+import { Session } from 'node:inspector/promises'
 import { test } from 'node:test'
 import { Broker } from '@ottla/broker/broker.ts'
 import {
@@ -14,7 +15,6 @@ import {
   incrementalAlterConfigs,
 } from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
-import { WorkCounter } from './work-count.ts'
 
 interface Promised {
   readonly name: string
@@ -123,4 +123,39 @@ for (const { name, fill, change } of PROMISES) {
     const many = await workAmong(MANY)
     assert(many < 2 * few, `${many} statements instead of ${few}`)
   })
+}
+
+/**
+ * Counts how often the statements of the broker run, from V8's coverage. So a test can promise that a request costs the same
+ * however many topics there are, without measuring time. Loops inside V8, as in `new Map(other)`, count once.
+ */
+class WorkCounter implements Disposable {
+  readonly #session = new Session()
+
+  /** Must be called before the broker is started: functions that were compiled earlier do not count their loops. */
+  static async start(): Promise<WorkCounter> {
+    const counter = new WorkCounter()
+    counter.#session.connect()
+    await counter.#session.post('Profiler.enable')
+    await counter.#session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
+    return counter
+  }
+
+  /** Resolves with the number of blocks of the broker's sources that have run meanwhile. */
+  async during(work: () => Promise<unknown>): Promise<number> {
+    await this.#take()
+    await work()
+    return await this.#take()
+  }
+
+  async #take(): Promise<number> {
+    const { result } = await this.#session.post('Profiler.takePreciseCoverage')
+    const own = result.filter(({ url }) => url.includes('/packages/broker/src/'))
+    const blocks = own.flatMap(({ functions }) => functions.flatMap(({ ranges }) => ranges))
+    return blocks.reduce((sum, { count }) => sum + count, 0)
+  }
+
+  [Symbol.dispose](): void {
+    this.#session.disconnect()
+  }
 }

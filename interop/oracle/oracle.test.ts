@@ -6,7 +6,6 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import type { AnyApi } from '@ottla/protocol/codec.ts'
 import { KAFKA_VERSION } from '../apache-kafka.ts'
-import { chosenVersions } from './chosen-versions.ts'
 import { differences } from './compare.ts'
 import { staleWaits, uncoveredIds, unknownIds } from './coverage.ts'
 import { rightsOf } from './kafka-rights.ts'
@@ -173,4 +172,18 @@ function asRecorded(outcomes: readonly unknown[]): readonly unknown[] {
 
 function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: unknown }): string {
   return `${path}: Kafka ${JSON.stringify(kafka)}, Ottla ${JSON.stringify(ottla)}`
+}
+
+/**
+ * Chooses the versions in which Ottla is asked. Kafka was asked in all. Ottla is asked in the first and the last one, and in each in
+ * which Kafka's answer changes. The scenarios of an API take turns with the other versions.
+ * `turn` is the number of the scenario among those of its API.
+ */
+function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
+  const versions = versionsOf(scenario)
+  // Versions with equal replies share them in a recording.
+  const outcomes = versions.map((version) => recording.outcomes(scenario, version))
+  const chosen = versions.filter((_, i) => outcomes[i] !== outcomes[i - 1] || i === versions.length - 1)
+  const others = versions.filter((version) => !chosen.includes(version))
+  return others.length === 0 ? chosen : [...chosen, others[turn % others.length]!]
 }

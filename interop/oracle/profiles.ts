@@ -7,7 +7,7 @@ export const NODE_ID = 1
 export type ProfileName = keyof typeof PROFILES
 
 const MODULES = 'org.apache.kafka.common.security'
-/** See provider-tokens.ts. */
+/** See TOKENS in scenarios/17-logins.ts. */
 export const PROVIDER_KEYS = new URL('provider-keys.json', import.meta.url).href
 /** How long a login with SCRAM-SHA-512 counts. */
 export const LOGIN_MS = 3_600_000

@@ -9,17 +9,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { seededRandom } from '@ottla/base/random.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { decodeTransactionRecord, isPrepared } from '@ottla/broker/coordinator/transaction/transaction.ts'
 import { createTopics } from '@ottla/client/admin.ts'
 import { type Client, openClient } from '@ottla/client/client.ts'
 import { listOffsets } from '@ottla/client/offsets.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
+import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { BrokerCluster } from '../etcd/broker-cluster.ts'
 import { EtcdMember, freePorts } from '../etcd/etcd-process.ts'
 import { waitUntil } from '../groups/wait-until.ts'
 import { Copier, type CopierProgram } from './copiers.ts'
 import { type Application, type Kill, RandomKills } from './random-kills.ts'
 import { Reading } from './reading.ts'
-import { type TransactionTimes, transactionTimes } from './transaction-times.ts'
 
 const BROKERS = 3
 const PARTITIONS = 3
@@ -41,6 +42,8 @@ const SETTINGS = [
   'transaction.state.log.num.partitions=6',
 ]
 const SOURCE = 'source'
+
+const TOPIC = '__transaction_state'
 
 export interface KilledCopyingOptions {
   readonly rounds: number
@@ -189,4 +192,30 @@ async function write(producer: Producer, { round, records }: { round: number; re
     await systemTimers.sleep(PAUSE_MS)
   }
   await Promise.all(sent)
+}
+
+/** In ms since 1970, by the clocks of the coordinators. */
+interface TransactionTimes {
+  /** The first partition was added. */
+  readonly startMs: number
+  /** The decision to end it was stored. */
+  readonly endMs: number
+  readonly isCommitted: boolean
+}
+
+/**
+ * Reads when transactions were open, and how they ended, from the records of their coordinator. Each transaction has a record of the
+ * decision to end it. Its beginning, and that all markers are written, may have none.
+ * The transactions of one transactional id that have ended, in their order.
+ */
+async function transactionTimes(client: Client, transactionalId: string): Promise<TransactionTimes[]> {
+  const ended: TransactionTimes[] = []
+  for (const { key, value } of await readTopic(client, TOPIC)) {
+    const decoded = key === null ? null : decodeTransactionRecord({ key, value })
+    if (decoded?.transactionalId !== transactionalId || decoded.transaction === null) continue
+    const { state, updatedMs, startMs } = decoded.transaction
+    if (!isPrepared(decoded.transaction)) continue
+    ended.push({ startMs, endMs: updatedMs, isCommitted: state === 'PrepareCommit' })
+  }
+  return ended
 }

@@ -9,7 +9,6 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { ScramClient, type ScramMechanism, saltedPassword } from '@ottla/protocol/sasl/scram.ts'
 import { SCRAM_CODES } from '@ottla/protocol/sasl/scram-codes.ts'
-import { TOKENS } from '../provider-tokens.ts'
 import { requestBytes } from '../requests.ts'
 import { type AskStep, type At, ask, type RawStep, raw, type Scenario, scenario } from '../scenario.ts'
 
@@ -28,6 +27,26 @@ export const logIn = (on: string, user = 'ann'): readonly AskStep[] => [
 ]
 
 const plain = (on: string, text: string): readonly AskStep[] => [handshake(on), say(on, text), served(on)]
+
+/**
+ * Tokens of an identity provider whose public key is in provider-keys.json. Nobody has its private key any more: to change a
+ * token, make a key and all tokens anew (test-provider.fixture.ts of the broker). The good one ends in the year 2100.
+ */
+const TOKENS = {
+  good: 'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImlhdCI6MTcwMDAwMDAwMCwiZXhwIjo0MTAyNDQ0ODAwfQ.gEAfcHUpu9KBVIXGE6S1Oe2j9Vp58Ij4bmXAloX9t-jiQdy4CZIC-qpUuXk5alsOsalelzW0k07EOae4IW4pdw',
+  expired:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImlhdCI6MTcwMDAwMDAwMCwiZXhwIjoxNzAwMDAwMDYwfQ.4sTzVEeOiV7jY0fgKT6yEd76_8mSiC5Ja3pT0lHKzyRIbQsDlxK2Mf9oE7_lPopSrZeVjbatFabioLbcUc9-dg',
+  forOthers:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJ3ZWIiLCJpc3MiOiJvcmFjbGUiLCJpYXQiOjE3MDAwMDAwMDAsImV4cCI6NDEwMjQ0NDgwMH0.SaCI7tQN5Jp6_UI1Io2yVv-2A2zl69kX6Lkda4KAm_f0FrAKA4yGCILSSXxMO6xSHz4Z0flVN9R1rLuQ7oRp_g',
+  ofOthers:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6ImVsc2UiLCJpYXQiOjE3MDAwMDAwMDAsImV4cCI6NDEwMjQ0NDgwMH0.T-zTWvECjZqW--SyGWpOKaMv5bwwf7lCPzilZPi62XVSPx7e-9PqAsnL_LxUVkzqEhoT548PkL-cHv2W6Dcz7g',
+  withoutName:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiIgIiwiYXVkIjoia2Fma2EiLCJpc3MiOiJvcmFjbGUiLCJpYXQiOjE3MDAwMDAwMDAsImV4cCI6NDEwMjQ0NDgwMH0.wYYwMSdEI8CH_idnF8bhUlSkrIL2vjAsIFMNJbiEAvtD2cJW7q5f6LUaA0L2pJMH-49CooTCk6XgOSV9Tid-gQ',
+  withoutStart:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImV4cCI6NDEwMjQ0NDgwMH0.l83Q-b1-z3TgtBHXXUKUkKV6YHV00bcDVVX2pqjsMLLk-WqpmK63noadr0aYQnNZkkRXhFbMhrS4eQMH5T4_lw',
+  forged:
+    'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImlhdCI6MTcwMDAwMDAwMCwiZXhwIjo0MTAyNDQ0ODAwfQ.f-QS0-cJXgXToz2sZFr7qxb2hWZVqTI1GtXu_JR-ExGmoKh2tHYBlvw4U1VSPnhcMyp5hrPSkXYbOwHQ3UXD3w',
+} as const
 
 /** Version 0 has no header. */
 const token = (on: string, text: string): RawStep => {

@@ -14,9 +14,10 @@
  */
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { notController } from '../metadata/commands/controller-client.ts'
+import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ControllerClient, notController } from '../metadata/commands/controller-client.ts'
 import {
+  type ControllerMethod,
   carryOutAllowed,
   decodeCall,
   encodeResult,
@@ -25,12 +26,45 @@ import {
   type Result,
 } from '../metadata/commands/forwarded-call.ts'
 import { introducedBroker } from '../metadata/commands/introduction.ts'
-import { controlsAccess, isInternalTopic } from '../metadata/image/metadata-image.ts'
-import { CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
-import { type Access, refusalOf } from './envelope/command-rights.ts'
+import { controlsAccess, isInternalTopic, type MetadataImage } from '../metadata/image/metadata-image.ts'
+import { type AclOperation, CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
+import { unauthorized } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
+import { mayCreateTopic } from './request/creation-rights.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
+
+const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
+  createTopics: (access, topic) => refusalUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
+  deleteTopics: (access, id) => {
+    const name = access.image.topicsById.get(id)?.name
+    // The controller says that an unknown topic does not exist.
+    const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
+    return refusalUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
+  },
+  createPartitions: (access, { name }) =>
+    refusalUnless(access.authorize('alter', 'topic', name), 'TOPIC_AUTHORIZATION_FAILED'),
+  alterConfigs: (access, { type: kind, name }) => unauthorized(access, 'alterConfigs', { kind, name }),
+  createAcls: clusterCheck('alter'),
+  deleteAcls: clusterCheck('alter'),
+  alterQuotas: clusterCheck('alterConfigs'),
+  alterScramUsers: clusterCheck('alter'),
+  createToken: (access, { owner, requester }) =>
+    refusalUnless(
+      owner === requester || access.authorize('createTokens', 'user', owner),
+      'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
+    ),
+  // The owner of a token and its renewers may do this. The controller knows them.
+  alterToken: () => null,
+  updateFeatures: clusterCheck('alter'),
+  electLeaders: clusterCheck('alter'),
+  alterReassignments: clusterCheck('alter'),
+  listReassignments: clusterCheck('describe'),
+  unregisterBroker: clusterCheck('alter'),
+  allocateProducerIds: clusterCheck('clusterAction'),
+  alterPartitions: clusterCheck('clusterAction'),
+  reportFailedLogs: clusterCheck('clusterAction'),
+}
 
 type Request = RequestOf<typeof Envelope>
 type Response = ResponseInputOf<typeof Envelope>
@@ -86,3 +120,33 @@ function rightsOf({ authorizer, image }: Parts, { caller }: ForwardedCall, sende
 /** What brokers ask for themselves: all that needs this right of a broker, and the topics of the coordinators. */
 const isForBrokers: Authorize = (operation, type, name) =>
   operation === 'clusterAction' || (operation === 'create' && type === 'topic' && isInternalTopic(name))
+
+/** What the caller of a command may do. */
+interface Access extends Pick<RequestContext, 'authorize'> {
+  readonly image: MetadataImage
+}
+
+type Commands<Method extends ControllerMethod> = Parameters<ControllerClient[Method]>[0]
+type Command<Method extends ControllerMethod> = Commands<Method> extends readonly (infer One)[] ? One : Commands<Method>
+type Check<Method extends ControllerMethod> = (access: Access, command: Command<Method>) => ProtocolError | null
+
+/**
+ * The rights that each forwarded command needs. The broker that has the client's request checks them too, and shapes the reply by
+ * them. But it may lack the authorizer, or have other super users than the controller.
+ * Why the caller may not have the command carried out. Null if it may.
+ */
+function refusalOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
+  return (CHECKS[method] as (access: Access, command: unknown) => ProtocolError | null)(access, command)
+}
+
+function clusterCheck(operation: AclOperation): (access: Access) => ProtocolError | null {
+  return (access) => refusalUnless(onCluster(access, operation), 'CLUSTER_AUTHORIZATION_FAILED')
+}
+
+function onCluster({ authorize }: Access, operation: AclOperation): boolean {
+  return authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)
+}
+
+function refusalUnless(isAllowed: boolean, error: ErrorName): ProtocolError | null {
+  return isAllowed ? null : new ProtocolError(error)
+}

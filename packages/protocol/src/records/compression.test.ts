@@ -15,8 +15,8 @@ import {
   decompressInPieces,
   Scratch,
 } from './compression.ts'
+import { xxh32 } from './lz4-frame.ts'
 import { mutated, numbersFrom } from './mutate.fixture.ts'
-import { xxh32 } from './xxh32.ts'
 
 const MEBI = 1024 * 1024
 const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const

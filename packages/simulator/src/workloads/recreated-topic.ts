@@ -9,8 +9,7 @@ import type { Client } from '@ottla/client/client.ts'
 import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
 import { Producer } from '@ottla/client/producer/producer.ts'
 import type { Events } from '../checkers/events.ts'
-import { checkRecreated, type Written } from '../checkers/recreated.ts'
-import type { FinalLogs, Workload } from './workload.ts'
+import type { FinalLog, FinalLogs, Workload } from './workload.ts'
 
 export interface RecreatedTopicOptions {
   readonly time: FakeTime
@@ -180,4 +179,26 @@ async function outcomeOf(asking: Promise<readonly Outcome[]>): Promise<string> {
     ([one]) => one?.error?.error ?? 'NONE',
     () => 'unknown',
   )
+}
+
+export interface Written {
+  readonly value: string
+  /** Null if it was not acknowledged. */
+  ackedMs: number | null
+  /** When the deletion of the topic with this record began; null if the topic was not deleted, or if that is not known. */
+  deletedMs: number | null
+}
+
+/** Checks a topic that was created again under the name of a deleted one: it has none of the old topic's records. Pure. */
+export function checkRecreated({ records }: FinalLog, written: readonly Written[]): string[] {
+  const gone = new Set(written.filter(({ deletedMs }) => deletedMs !== null).map(({ value }) => value))
+  const stale = records.find(({ value }) => gone.has(value))
+  const values = records.map(({ value }) => value)
+  const twice = values.find((value, i) => values.indexOf(value) !== i)
+  return [
+    ...(stale === undefined
+      ? []
+      : [`deleted record: "${stale.value}" is in the topic that was made anew, at ${stale.offset}`]),
+    ...(twice === undefined ? [] : [`duplicate: "${twice}" is twice in the topic that was made anew`]),
+  ]
 }

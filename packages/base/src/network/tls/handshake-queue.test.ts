@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
-import { HANDSHAKES_PER_TURN_MAX, HandshakeQueue } from './handshake-queue.ts'
+import { ClientHello, HANDSHAKES_PER_TURN_MAX, HandshakeQueue } from './handshake-queue.ts'
 
 const CLIENTS = 30
 
@@ -40,4 +40,39 @@ test('of many clients that come at the same moment, a few begin in each turn, an
   await gone.promise
   assert.equal(begun, CLIENTS)
   for (const socket of [...clients, ...accepted]) socket.destroy()
+})
+
+const MESSAGE = Buffer.from([1, 0, 0, 5, 10, 11, 12, 13, 14])
+
+function record(content: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from([22, 3, 1, 0, content.length]), content])
+}
+
+/** How many bytes have come, one after the other, when the message is complete. */
+function neededOf(sent: Buffer): number {
+  const hello = new ClientHello()
+  return (
+    sent.findIndex((_, at) => {
+      hello.add(sent.subarray(at, at + 1))
+      return hello.isComplete()
+    }) + 1
+  )
+}
+
+test('the first message is complete with its last byte, also if it is in several records', () => {
+  const whole = record(MESSAGE)
+  const parted = Buffer.concat(
+    [
+      [0, 2],
+      [2, 2],
+      [2, 7],
+      [7, 9],
+    ].map(([from, to]) => record(MESSAGE.subarray(from, to))),
+  )
+  assert.deepEqual([whole, parted].map(neededOf), [whole.length, parted.length])
+  assert.equal(neededOf(whole.subarray(0, -1)), 0)
+})
+
+test('what is not TLS is answered at once', () => {
+  assert.equal(neededOf(Buffer.from('GET / HTTP/1.1')), 1)
 })

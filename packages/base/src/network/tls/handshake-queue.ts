@@ -5,12 +5,17 @@
  * A connection takes its turn when the whole first message of the client is there. Otherwise many clients could open connections, and then
  * send the rest at once.
  */
-
 import type { Socket } from 'node:net'
 import { realTime } from '../../time/clock.ts'
 import { systemTimers } from '../../time/node-timers.ts'
 import { PerTurnQueue } from '../../time/per-turn-queue.ts'
-import { readHello } from './client-hello.ts'
+
+/** The greatest have a ticket with the certificates of the client. */
+const HELLO_BYTES_MAX = 32_768
+
+const RECORD_HEADER_BYTES = 5
+const MESSAGE_HEADER_BYTES = 4
+const HANDSHAKE = 22
 
 export const HANDSHAKES_PER_TURN_MAX = 4
 
@@ -52,5 +57,61 @@ export class HandshakeQueue {
         begin()
       })
     })
+  }
+}
+
+/** Closes the connection if the message is too long, or ends too early. */
+function readHello(socket: Socket, complete: (hello: Buffer) => void): void {
+  const hello = new ClientHello()
+  const read = (): void => {
+    const bytes = socket.read() as Buffer | null
+    if (bytes !== null) hello.add(bytes)
+    if (bytes !== null && hello.isComplete()) {
+      socket.off('readable', read)
+      complete(hello.bytes)
+    } else if (bytes === null || hello.bytes.length > HELLO_BYTES_MAX) socket.destroy()
+  }
+  socket.on('readable', read)
+}
+
+/**
+ * Gathers the first message of a TLS client, and tells when it is complete. Only then does the server's part of the handshake begin, which takes
+ * some milliseconds.
+ */
+export class ClientHello {
+  #bytes = Buffer.alloc(0)
+  /** Where the next record begins. The message may be in several. */
+  #next = 0
+  #messageBytes = 0
+  #messageHeader = Buffer.alloc(0)
+
+  /** All bytes until now. */
+  get bytes(): Buffer {
+    return this.#bytes
+  }
+
+  add(bytes: Buffer): void {
+    this.#bytes = Buffer.concat([this.#bytes, bytes])
+  }
+
+  /** Whether the server can answer, be it with an error, because this is not TLS. */
+  isComplete(): boolean {
+    for (;;) {
+      const begin = this.#next + RECORD_HEADER_BYTES
+      if (this.#bytes.length > this.#next && this.#bytes[this.#next] !== HANDSHAKE) return true
+      if (this.#bytes.length < begin) return false
+      const end = begin + this.#bytes.readUInt16BE(begin - 2)
+      if (this.#bytes.length < end) return false
+      this.#addRecord(this.#bytes.subarray(begin, end))
+      this.#next = end
+      if (this.#messageHeader.length < MESSAGE_HEADER_BYTES) continue
+      if (this.#messageBytes >= MESSAGE_HEADER_BYTES + this.#messageHeader.readUIntBE(1, 3)) return true
+    }
+  }
+
+  #addRecord(content: Buffer): void {
+    this.#messageBytes += content.length
+    const missing = MESSAGE_HEADER_BYTES - this.#messageHeader.length
+    if (missing > 0) this.#messageHeader = Buffer.concat([this.#messageHeader, content.subarray(0, missing)])
   }
 }

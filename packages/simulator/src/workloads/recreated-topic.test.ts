@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkRecreated, type Written } from './recreated.ts'
+import { checkRecreated, type Written } from './recreated-topic.ts'
 
 const written = (value: string, deletedMs: number | null): Written => ({ value, ackedMs: 1, deletedMs })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { xxh32 } from './xxh32.ts'
+import { xxh32 } from './lz4-frame.ts'
 
 test('the hash matches the published test vectors', () => {
   const vectors: [string, number][] = [

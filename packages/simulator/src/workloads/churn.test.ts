@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Reading, Sent } from '../workloads/produce-and-read.ts'
-import type { FinalLog, Seen } from '../workloads/workload.ts'
-import { type Bounds, checkBounded } from './bounded.ts'
+import { type Bounds, checkBounded } from './churn.ts'
+import type { Reading, Sent } from './produce-and-read.ts'
+import type { FinalLog, Seen } from './workload.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 
