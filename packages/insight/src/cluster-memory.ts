@@ -27,9 +27,9 @@ const FURTHEST_ASKED = 20
 const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
 
 /** A mean over this time keeps rows from changing places all the time. */
-const WINDOW_MS = 10_000
+const RATE_WINDOW_MS = 10_000
 /** A name that is counted no more is forgotten. */
-const FORGOTTEN_MS = 60_000
+const RATE_FORGOTTEN_MS = 60_000
 
 /** What a view is read with. Each user has a memory of their own, because another user may not be authorized to see its content. */
 export interface Access {
@@ -239,7 +239,7 @@ export class GrowthRates {
     const samples = all.slice(
       Math.max(
         0,
-        all.findLastIndex((one) => atMs - one.atMs >= WINDOW_MS),
+        all.findLastIndex((one) => atMs - one.atMs >= RATE_WINDOW_MS),
       ),
     )
     // The names are in the order of their last counts.
@@ -251,7 +251,7 @@ export class GrowthRates {
 
   #forget(nowMs: number): void {
     for (const [name, { samples }] of this.#counted) {
-      if (nowMs - samples.at(-1)!.atMs < FORGOTTEN_MS) return
+      if (nowMs - samples.at(-1)!.atMs < RATE_FORGOTTEN_MS) return
       this.#counted.delete(name)
     }
   }

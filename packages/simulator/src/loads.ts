@@ -65,8 +65,8 @@ import { TransactionStream } from './workloads/transaction-stream.ts'
 import { Transactions } from './workloads/transactions.ts'
 import { isAt, nameOf, type Place, type Workload } from './workloads/workload.ts'
 
-const CREATED_MS = 1_700_000_000_000
-const RECORD_BYTES_MAX = 1_000
+const COPIED_CREATED_MS = 1_700_000_000_000
+const COPIED_RECORD_BYTES_MAX = 1_000
 
 export type LoadName =
   | 'copied-log'
@@ -377,8 +377,8 @@ export function copyIn(disk: MemoryDisk, place: Place, records: readonly CopiedR
   const directory = partitionDirectory(disk, place)!
   for (const { name } of disk.list(directory)) if (name !== 'partition.metadata') disk.remove(`${directory}/${name}`)
   const batches = records.map(({ value, leaderEpoch }, offset) => {
-    const builder = new BatchBuilder({ bytesMax: RECORD_BYTES_MAX })
-    builder.append({ timestampMs: CREATED_MS, key: null, value: Buffer.from(value) })
+    const builder = new BatchBuilder({ bytesMax: COPIED_RECORD_BYTES_MAX })
+    builder.append({ timestampMs: COPIED_CREATED_MS, key: null, value: Buffer.from(value) })
     const batch = Buffer.from(builder.build())
     assignOffset(batch, 0, offset, leaderEpoch)
     return batch

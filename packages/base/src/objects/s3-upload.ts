@@ -22,7 +22,7 @@ const CONFLICTS_MAX = 5
 /** For what ends a failed upload. */
 const END_MS_MAX = 10_000
 
-const SLICE_BYTES = 1_048_576
+const HASH_SLICE_BYTES = 1_048_576
 
 export interface UploadOptions {
   readonly library: S3Library
@@ -190,9 +190,9 @@ export function versionOf(tag: string | undefined): string {
  */
 async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
   const hash = createHash('sha256')
-  for (let at = 0; at < content.length; at += SLICE_BYTES) {
+  for (let at = 0; at < content.length; at += HASH_SLICE_BYTES) {
     if (at > 0) await nextTurn(systemTimers)
-    hash.update(content.subarray(at, at + SLICE_BYTES))
+    hash.update(content.subarray(at, at + HASH_SLICE_BYTES))
   }
   const text = hash.digest('hex')
   // The type of the other one differs in its input only.

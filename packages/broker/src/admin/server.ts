@@ -2,17 +2,22 @@
  * The operator's HTTP endpoint: `/live` (the process answers), `/ready` (the broker serves clients: 200, else 503) and
  * `/metrics`. Its owner may answer other paths. Measures the event loop as long as it is open.
  */
+
+import { deferred } from '@ottla/base/deferred.ts'
 import { type HttpAnswer, type HttpHandler, HttpServer } from '@ottla/base/network/http-server.ts'
 import type { ServerTls } from '@ottla/base/network/tls/tls-settings.ts'
 import { EventLoopDelay } from '@ottla/base/process/event-loop-delay.ts'
 import { LongestTurn } from '@ottla/base/process/longest-loop-turn.ts'
 import { processFigures } from '@ottla/base/process/process-figures.ts'
 import type { Clock } from '@ottla/base/time/clock.ts'
+import { PerTurnQueue } from '@ottla/base/time/per-turn-queue.ts'
 import type { Timers } from '@ottla/base/time/timers.ts'
 import { type MetricSources, metricsText } from './metrics.ts'
 import { shareMetrics } from './share-metrics.ts'
-import { SlicedTexts } from './sliced-texts.ts'
 import { TopicMetrics } from './topic-metrics.ts'
+
+const SLICE_MS_MAX = 5
+const PART_LENGTH_MIN = 65_536
 
 export interface AdminOptions {
   readonly host: string
@@ -103,4 +108,41 @@ function* allMetrics(
   yield shareMetrics(sources.late.shareDelivery.made, byPartition)
   yield* topics.parts()
   yield* sources.late.clientTelemetry.made?.texts() ?? []
+}
+
+/**
+ * Makes long texts for several readers in short slices. All texts together get one slice in a turn of the event loop: anybody who reaches
+ * the endpoint can ask for many at the same moment.
+ */
+export class SlicedTexts {
+  readonly #clock: Clock
+  readonly #slices: PerTurnQueue
+
+  constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Pick<Timers, 'endOfTurn'> }) {
+    this.#clock = clock
+    this.#slices = new PerTurnQueue({ perTurnMax: 1, timers })
+  }
+
+  async *read(parts: Iterable<string>): AsyncGenerator<string, void, void> {
+    let text = ''
+    let startMs = await this.#slice()
+    for (const part of parts) {
+      text += part
+      if (this.#clock.monotonicMs() - startMs < SLICE_MS_MAX) continue
+      if (text.length > PART_LENGTH_MIN) {
+        yield text
+        text = ''
+      }
+      startMs = await this.#slice()
+    }
+    yield text
+  }
+
+  /** Resolves with the time when the next slice begins. */
+  async #slice(): Promise<number> {
+    const { promise, resolve } = deferred<void>()
+    this.#slices.add(resolve)
+    await promise
+    return this.#clock.monotonicMs()
+  }
 }

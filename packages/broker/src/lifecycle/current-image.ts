@@ -9,7 +9,7 @@ import { checkFinalized, type SupportedFeature } from '../metadata/image/feature
 import { aliveBrokers, controlsAccess, emptyImage, type MetadataImage } from '../metadata/image/metadata-image.ts'
 
 /** Of a value in the log: there may be hundreds of super users. */
-const SHOWN_MAX = 100
+const DIFFERENCES_SHOWN_MAX = 100
 const AUTHORIZER = 'authorizer.class.name'
 
 /** A part that takes over each new image, synchronously. */
@@ -156,5 +156,5 @@ function difference(image: MetadataImage, here: number, there: number): string {
 
 function shown(value = ''): string {
   if (value === '') return 'nothing'
-  return value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value
+  return value.length > DIFFERENCES_SHOWN_MAX ? `${value.slice(0, DIFFERENCES_SHOWN_MAX)}…` : value
 }

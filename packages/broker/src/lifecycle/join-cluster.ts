@@ -16,7 +16,7 @@ import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { Assembly } from './assembly.ts'
 import { endUse } from './open-storage.ts'
 
-const RULES = 'ssl.principal.mapping.rules'
+const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
 /** What decides about a token, and how its owner is called. */
 const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map((name) => `sasl.oauthbearer.${name}`)
 
@@ -202,7 +202,7 @@ export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> 
     if (securityProtocol === 'SSL' || clientAuth !== 'none') parts.push(`ssl.client.auth=${clientAuth}`)
     if (hasSasl) parts.push(...sorted(text('sasl.enabled.mechanisms')))
     settings.set(`listener ${name}`, parts.join(' '))
-    const rules = clientAuth === 'none' ? [] : [[RULES, text(RULES)] as const]
+    const rules = clientAuth === 'none' ? [] : [[PRINCIPAL_RULES, text(PRINCIPAL_RULES)] as const]
     // Earlier versions tell nothing of these.
     for (const [setting, value] of hasSasl ? tokenSettings(config, name) : rules) {
       if (value !== (BROKER_KEYS.get(setting)!.defaultValue ?? '')) settings.set(`listener ${name} ${setting}`, value)

@@ -9,15 +9,16 @@ import type { Timer } from '@ottla/base/time/timers.ts'
 import { type BrokerConfig, brokerLogin, type Listener, misleadingAddresses } from '../config.ts'
 import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { IDLE_MS } from '../log/idle-log-unloader.ts'
-import type { MetadataImage } from '../metadata/image/metadata-image.ts'
+import type { MetadataImage, SecurityProtocol } from '../metadata/image/metadata-image.ts'
 import type { ConnectionLimits } from '../network/connection-limits.ts'
 import { FramePool } from '../network/frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from '../network/listener.ts'
-import { type ListenerSecurity, listenerSecurity } from '../network/listener-security.ts'
-import type { ListenerTls } from '../network/listener-tls.ts'
+import type { ListenerTls, ListenerTlsOptions } from '../network/listener-tls.ts'
 import { RequestMemory } from '../network/request-memory.ts'
 import { TurnBudget } from '../network/turn-budget.ts'
 import type { Authorizer } from '../security/authorizer.ts'
+import type { SaslMechanism } from '../security/sasl/mechanism.ts'
+import type { SaslOptions } from '../security/sasl/mechanisms.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
@@ -199,4 +200,30 @@ export class BrokerListeners implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }
+}
+
+interface ListenerSecurity {
+  /** The caller disposes it. */
+  readonly tls?: ListenerTls
+  /** By name. The caller disposes them. */
+  readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
+}
+
+/**
+ * Makes what a listener needs for its protocol: certificates for TLS, mechanisms for SASL.
+ * Loads only what is needed: most brokers listen without TLS and SASL. Rejects with ConfigError.
+ */
+async function listenerSecurity(
+  protocol: SecurityProtocol,
+  options: Omit<ListenerTlsOptions, 'hasSasl'> & SaslOptions,
+): Promise<ListenerSecurity> {
+  const [hasSasl, hasTls] = [protocol.startsWith('SASL_'), protocol.endsWith('SSL')]
+  const mechanisms = hasSasl
+    ? await (await import('../security/sasl/mechanisms.ts')).saslMechanisms(options)
+    : undefined
+  await using begun = new AsyncDisposableStack()
+  for (const mechanism of mechanisms?.values() ?? []) begun.defer(() => mechanism[Symbol.dispose]?.())
+  const tls = hasTls ? new (await import('../network/listener-tls.ts')).ListenerTls({ ...options, hasSasl }) : undefined
+  begun.move()
+  return { ...(mechanisms && { mechanisms }), ...(tls && { tls }) }
 }

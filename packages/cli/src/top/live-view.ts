@@ -8,8 +8,8 @@ import { type ClusterReader, isSamePlace, type Place, type Shown } from './readi
 import { type Moment, Screen } from './screen.ts'
 
 /** Terminals that know these codes show all lines at once. Others ignore them. */
-const BEGIN = '\x1b[?2026h'
-const END = '\x1b[?2026l'
+const FRAME_BEGIN = '\x1b[?2026h'
+const FRAME_END = '\x1b[?2026l'
 
 export interface LiveViewOptions {
   readonly reader: ClusterReader
@@ -188,7 +188,7 @@ class Frame {
     const changed = lines.flatMap((line, i) => (known?.[i] === line ? [] : [`\x1b[${i + 1};1H\x1b[2K${line}`]))
     this.#lines = lines
     if (changed.length === 0) return ''
-    return `${BEGIN}${known === null ? '\x1b[0m\x1b[2J' : ''}${changed.join('')}${END}`
+    return `${FRAME_BEGIN}${known === null ? '\x1b[0m\x1b[2J' : ''}${changed.join('')}${FRAME_END}`
   }
 
   /** The terminal was cleared, or has another size. */

@@ -33,9 +33,9 @@ import {
 import { RecordIterator } from './record-iterator.ts'
 
 /** As many as Java's consumer gives at once. */
-const RECORDS_MAX = 500
+const BATCH_RECORDS_MAX = 500
 /** The time for one batch, as a share of `processingTimeoutMs`. */
-const TIME_SHARE = 0.01
+const BATCH_TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -419,7 +419,7 @@ class BatchSize {
   #recordsMax = 1
 
   constructor(options: { processingTimeoutMs: number }) {
-    this.#quickMs = options.processingTimeoutMs * TIME_SHARE
+    this.#quickMs = options.processingTimeoutMs * BATCH_TIME_SHARE
   }
 
   /** Larger batches are not joined with others. */
@@ -431,6 +431,6 @@ class BatchSize {
   learn(recordCount: number, tookMs: number): void {
     const isQuick = tookMs <= this.#quickMs
     const fitting = isQuick ? Math.max(this.#recordsMax, recordCount * 2) : (recordCount * this.#quickMs) / tookMs
-    this.#recordsMax = Math.max(1, Math.min(RECORDS_MAX, Math.floor(fitting)))
+    this.#recordsMax = Math.max(1, Math.min(BATCH_RECORDS_MAX, Math.floor(fitting)))
   }
 }

@@ -22,7 +22,7 @@ import { type Decode, InvalidSchemaError, type KindOptions, type SchemaKind, typ
 import { guidHeader, readMark, schemaHeader, withId } from './wire-format.ts'
 
 /** Deeper parts are not copied. */
-const DEPTH_MAX = 100
+const SNAPSHOT_DEPTH_MAX = 100
 
 const ANSWERS_MAX = 1_000
 /** For so long an error is the answer, so that a busy consumer does not ask again for each record. */
@@ -233,7 +233,7 @@ export function snapshot(value: unknown): unknown {
 
 /** Each object is copied once: with references back to a parent, the number of paths grows exponentially. */
 function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
-  if (typeof value !== 'object' || value === null || depth > DEPTH_MAX) return value
+  if (typeof value !== 'object' || value === null || depth > SNAPSHOT_DEPTH_MAX) return value
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
   const timeMs = msOfDate(value)
   if (timeMs !== null) return copyOfDate(value, timeMs)

@@ -18,7 +18,7 @@ import { LogLines } from './log-lines.ts'
 const GROUPS = '__consumer_offsets'
 const IN_TRANSACTIONS = [TRANSACTED, STREAMED, COPIED]
 
-const PAUSE_MS = 400
+const VERIFY_PAUSE_MS = 400
 
 interface Observed {
   readonly leaderEpoch: number
@@ -293,7 +293,7 @@ class Invariants {
   }
 
   #isDue(what: number | Partition, nowMs: number): boolean {
-    if (nowMs - (this.#verifiedMs.get(what) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return false
+    if (nowMs - (this.#verifiedMs.get(what) ?? Number.NEGATIVE_INFINITY) < VERIFY_PAUSE_MS) return false
     this.#verifiedMs.set(what, nowMs)
     return true
   }

@@ -18,12 +18,12 @@ import type { Operator } from './operator.ts'
 import type { TopicLoad } from './topic-load.ts'
 
 /** The age of the snapshot when the copy starts. */
-const AGE_MS_MAX = 3000
-const ACTION_PAUSE_MS_MAX = 1000
-const POLL_MS = 250
+const COPY_AGE_MS_MAX = 3000
+const COPY_PAUSE_MS_MAX = 1000
+const COPY_POLL_MS = 250
 /** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/storage.md). The copy ends before that. */
-const MARGIN_MS = 3 * POLL_MS
-const REQUEST = { timeoutMs: 2000 }
+const COPY_MARGIN_MS = 3 * COPY_POLL_MS
+const COPY_REQUEST = { timeoutMs: 2000 }
 
 /** The age of a backup when it is restored. */
 const BACKUP_AGE_MS_MAX = 8000
@@ -224,16 +224,16 @@ class ClusterCopy {
   /** Resolves when the copy has ended. */
   async run(onStarted: () => void): Promise<void> {
     const { time } = this.#copy
-    await time.sleep(this.#random.below(AGE_MS_MAX))
-    while (!this.#isEnded && (await this.#readLease()) === '') await time.sleep(POLL_MS)
+    await time.sleep(this.#random.below(COPY_AGE_MS_MAX))
+    while (!this.#isEnded && (await this.#readLease()) === '') await time.sleep(COPY_POLL_MS)
     if (this.#isEnded) return
     for (const id of this.#copy.ids) this.#copy.launchBroker(id).catch(() => undefined)
     onStarted()
     void this.#use()
     while (!this.#isEnded) {
       const durationMs = Number(/"durationMs":(\d+)/.exec(await this.#readLease())?.[1] ?? 0)
-      if (time.monotonicMs() - this.#lease.sinceMs >= durationMs - MARGIN_MS) this.#end()
-      await time.sleep(POLL_MS)
+      if (time.monotonicMs() - this.#lease.sinceMs >= durationMs - COPY_MARGIN_MS) this.#end()
+      await time.sleep(COPY_POLL_MS)
     }
   }
 
@@ -247,11 +247,12 @@ class ClusterCopy {
 
   async #use(): Promise<void> {
     const { time, clients } = this.#copy
-    while (!this.#isEnded && this.#copy.ids.some((id) => this.#copy.serving(id) === null)) await time.sleep(POLL_MS)
+    while (!this.#isEnded && this.#copy.ids.some((id) => this.#copy.serving(id) === null))
+      await time.sleep(COPY_POLL_MS)
     await using client = this.#isEnded ? null : await clients.open({ isSteady: true }).client.catch(() => null)
     while (client !== null && !this.#isEnded) {
       await this.#act(client).catch(() => undefined)
-      await time.sleep(this.#random.below(ACTION_PAUSE_MS_MAX))
+      await time.sleep(this.#random.below(COPY_PAUSE_MS_MAX))
     }
   }
 
@@ -260,8 +261,8 @@ class ClusterCopy {
     if (names.length === 0) return
     const topic = names[this.#random.below(names.length)]!
     const action = this.#random.below(6)
-    if (action === 0) await deleteTopics(client, [topic], REQUEST)
-    else if (action <= 2) await deleteRecords(client, [{ topic, partition: 0, beforeOffset: -1 }], REQUEST)
+    if (action === 0) await deleteTopics(client, [topic], COPY_REQUEST)
+    else if (action <= 2) await deleteRecords(client, [{ topic, partition: 0, beforeOffset: -1 }], COPY_REQUEST)
     else {
       await using producer = new Producer(client, { requestTimeoutMs: 1000, deliveryTimeoutMs: 2000 })
       for (let count = 0; count < 3; count++)

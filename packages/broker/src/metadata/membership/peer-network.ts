@@ -44,7 +44,7 @@ const NONCE_BYTES = 18
 
 const SIZE_BYTES = 4
 /** Replies have a few short texts. */
-const REPLY_BYTES_MAX = 4096
+const OPENING_REPLY_BYTES_MAX = 4096
 
 export interface PeerNetworkOptions {
   readonly network: Network
@@ -251,7 +251,8 @@ class OpeningRequests implements Disposable {
     this.#received = Buffer.concat([this.#received, bytes])
     if (this.#received.length < SIZE_BYTES) return
     const end = SIZE_BYTES + this.#received.readUInt32BE(0)
-    if (end > REPLY_BYTES_MAX || this.#received.length > REPLY_BYTES_MAX) return this.#fail('its answer is too long')
+    if (end > OPENING_REPLY_BYTES_MAX || this.#received.length > OPENING_REPLY_BYTES_MAX)
+      return this.#fail('its answer is too long')
     if (this.#received.length < end) return
     this.#reply?.resolve(this.#received.subarray(SIZE_BYTES, end))
     this.#received = Buffer.alloc(0)

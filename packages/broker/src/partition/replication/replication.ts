@@ -18,11 +18,11 @@ import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { FailedLogReports } from './failed-log-reports.ts'
 import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './replica-fetchers.ts'
 
-const INTERVAL_MS = 1000
+const DEAD_CHECK_INTERVAL_MS = 1000
 const CONNECT_MS_MAX = 1000
 /** A broker that is starting may refuse the first attempt. */
-const ATTEMPTS = 2
-const AGAIN_MS = 50
+const CONNECT_ATTEMPTS = 2
+const CONNECT_BACKOFF_MS = 50
 
 /** What replication needs from the rest of the broker. */
 export interface ClusterPorts {
@@ -186,7 +186,7 @@ class DeadFollowerWatch implements Disposable {
 
   /** Checks from now on, until disposed. Idempotent. */
   start(): void {
-    this.#timer ??= this.#options.timers.after(INTERVAL_MS, () => void this.#look())
+    this.#timer ??= this.#options.timers.after(DEAD_CHECK_INTERVAL_MS, () => void this.#look())
   }
 
   [Symbol.dispose](): void {
@@ -207,8 +207,8 @@ class DeadFollowerWatch implements Disposable {
   async #tryAddress(brokerId: number): Promise<void> {
     const { timers, onRefused } = this.#options
     const { signal } = this.#stop
-    for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
-      if (attempt > 1) await pause(AGAIN_MS, { timers, signal })
+    for (let attempt = 1; attempt <= CONNECT_ATTEMPTS; attempt++) {
+      if (attempt > 1) await pause(CONNECT_BACKOFF_MS, { timers, signal })
       if (signal.aborted || !(await this.#refuses(brokerId))) return
     }
     onRefused(brokerId)

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
 import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { encodeScramUser, scramKey } from '../image/documents.ts'
-import { type ScramUser, scramUserKey } from '../image/metadata-image.ts'
-import { MetadataWatcher } from '../image/metadata-watcher.ts'
-import { type MemoryFaults, MemoryStore } from '../store/memory-store.ts'
-import { addFirstUsers } from './first-users.ts'
+import { encodeScramUser, scramKey } from '../metadata/image/documents.ts'
+import { type ScramUser, scramUserKey } from '../metadata/image/metadata-image.ts'
+import { MetadataWatcher } from '../metadata/image/metadata-watcher.ts'
+import { type MemoryFaults, MemoryStore } from '../metadata/store/memory-store.ts'
+import { addFirstUsers } from './startup.ts'
 
 const userWith = (salt: string): ScramUser => {
   return { user: 'ann', mechanism: 'SCRAM-SHA-256', salt, storedKey: 'a', serverKey: 'b', iterations: 4096 }

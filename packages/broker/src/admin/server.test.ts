@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { SlicedTexts } from './sliced-texts.ts'
+import { SlicedTexts } from './server.ts'
 
 test('many texts together get one slice in a turn of the event loop, and all become whole', async () => {
   const time = new FakeTime()
