@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { readRecords } from '@ottla/protocol/records/record.ts'
+import { CorruptLogError, RemoteLogError } from '../log/log-errors.ts'
 import { LATE_LEASE } from '../log/read-lease.ts'
 import { readBatches } from '../log/testing.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
@@ -54,6 +55,26 @@ test('a dead letter waits until its record can be read', async () => {
   await world.time.run(3_000)
   assert.deepEqual([await lettersOf(world), world.states.of(ID)!.startOffset], [['0: 10'], 1])
 })
+
+const CORRUPT = new CorruptLogError('The checksum is wrong')
+for (const [place, error] of [
+  ['on disk', CORRUPT],
+  ['in the object store', new RemoteLogError('Cannot read the object', { cause: CORRUPT })],
+] as const) {
+  test(`a batch that is corrupt ${place} gets letters without values, and the records around it keep theirs`, async () => {
+    const world = await openWithLetters()
+    await world.produce({ count: 1 }, { count: 2 }, { count: 1 })
+    const a = world.consumer('a')
+    await a.fetch()
+    const { reads } = world.fixture.partition
+    const read = reads.read.bind(reads)
+    reads.read = (request) => ([1, 2].includes(request.offset) ? Promise.reject(error) : read(request))
+    await a.acknowledge([0, 3, REJECT])
+    await world.time.run(10_000)
+    assert.deepEqual(await lettersOf(world), ['0: 10', '1: no value', '2: no value', '3: 10'])
+    assert.equal(world.fixture.parts.logger.lines.filter(({ message }) => /cannot be read/.test(message)).length, 1)
+  })
+}
 
 test('a dead letter waits until the high watermark of a new leader has passed its record', async () => {
   const world = await openWithLetters()

@@ -14,7 +14,7 @@ import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records/batch-builder.ts'
 import type { BrokerConfig } from '../config.ts'
-import { CorruptLogError } from '../log/log-errors.ts'
+import { CorruptLogError, RemoteLogError } from '../log/log-errors.ts'
 import type { ControllerClient } from '../metadata/commands/controller-client.ts'
 import type { MetadataImage, TopicImage } from '../metadata/image/metadata-image.ts'
 import type { Partition } from '../partition/partition.ts'
@@ -100,23 +100,24 @@ export class DeadLetters {
     probes?.reach('share.dead-letter-written')
   }
 
-  /** `ranges` are ascending. If a record is corrupt, the rest of its range is not copied either. */
+  /** `ranges` are ascending. Only the first corrupt record is logged. */
   async *#lettersOf(
     source: DeadLetterSource,
     ranges: readonly DeadRange[],
     { isCopied }: { readonly isCopied: boolean },
   ): AsyncGenerator<Letter> {
     const copies = new RecordCopies(source.partition, this.#parts.timers)
+    let hasWarned = false
     for (const range of ranges) {
-      let isRead = isCopied && range.cause !== 'deleted'
+      const isRead = isCopied && range.cause !== 'deleted'
       for (let offset = range.first; offset < range.first + letterCount(range); offset++) {
         let copied: RecordCopy | null = null
         try {
           if (isRead) copied = await copies.at(offset)
         } catch (error) {
           if (!isPermanent(error)) throw error
-          isRead = false
-          this.#warnUnreadable(source, { offset, error })
+          if (!hasWarned) this.#warnUnreadable(source, { offset, error })
+          hasWarned = true
         }
         yield { range, offset, copied }
       }
@@ -253,6 +254,7 @@ function headersOf(
 
 /** Whether no retry can read the record. */
 function isPermanent(error: unknown): boolean {
+  if (error instanceof RemoteLogError) return error.cause instanceof CorruptLogError
   return error instanceof CorruptLogError || isUndecodable(error)
 }
 

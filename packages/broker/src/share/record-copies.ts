@@ -35,11 +35,13 @@ export class RecordCopies {
       this.#batch = batch && { reader: new RecordReader(batch), lastOffset: batchLastOffset(batch, 0) }
     }
     if (this.#batch === null) return null
-    const { reader } = this.#batch
-    while (reader.offset < offset) if (!reader.next()) return null
-    if (reader.offset > offset) return null
-    const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
-    return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }
+    try {
+      return copyAt(this.#batch.reader, offset)
+    } catch (error) {
+      // The reader may have stopped in the middle of a record.
+      this.#batch = null
+      throw error
+    }
   }
 
   async #read(offset: number): Promise<Buffer | null> {
@@ -60,6 +62,13 @@ export class RecordCopies {
     }
     throw new Error('The object store has not responded in time')
   }
+}
+
+function copyAt(reader: RecordReader, offset: number): RecordCopy | null {
+  while (reader.offset < offset) if (!reader.next()) return null
+  if (reader.offset > offset) return null
+  const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
+  return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }
 }
 
 function copyOf(bytes: Buffer | null): Buffer | null {
