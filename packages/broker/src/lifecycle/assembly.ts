@@ -406,7 +406,8 @@ function makeHandling(
   const shareStates = new ShareStates({ ...shared, coordinator: shares, lines })
   const leaders = new LeaderOffsets({ ...shared, lines })
   const shareOffsets: ShareOffsets = new ShareOffsets({ ...shared, groups, states: shareStates, leaders })
-  const late = lateParts({ ...shared, persister: shareStates, lines })
+  const newestImage = () => forwarding.caughtUp().then(image)
+  const late = lateParts({ ...shared, persister: shareStates, lines, newestImage })
   const served = servedApis({
     ...shared,
     late,
@@ -424,7 +425,7 @@ function makeHandling(
     leaderTransactions: transactions.leader,
     shares,
     shareOffsets,
-    newestImage: () => forwarding.caughtUp().then(image),
+    newestImage,
     localController,
     authorizer,
   })

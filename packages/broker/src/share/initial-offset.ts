@@ -4,13 +4,13 @@ import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ShareSettings } from './share-settings.ts'
 
-/** Rejects with KAFKA_STORAGE_ERROR. */
+/** `latest` is the high watermark as of the group's first read. Rejects with KAFKA_STORAGE_ERROR. */
 export async function initialOffset(
   partition: Partition,
   { offsetReset: reset, hasDeadLetters }: ShareSettings,
-  clock: Clock,
+  { clock, latest }: { readonly clock: Clock; readonly latest: number },
 ): Promise<number> {
-  if (reset === 'latest') return partition.highWatermark
+  if (reset === 'latest') return latest
   // Jobs may have expired while they waited for the first worker. Below the log start offset, they get dead letters as deleted records.
   if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
   try {

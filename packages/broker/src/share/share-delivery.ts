@@ -15,6 +15,7 @@ export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' |
   readonly persister: SharePersister
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
+  readonly newestImage: () => Promise<MetadataImage>
   readonly clock: Clock
 }
 

@@ -15,6 +15,7 @@ import type { ShareSettings } from './share-settings.ts'
 export interface SharePartitionsOptions extends WithProbes {
   readonly persister: SharePersister
   readonly settings: (groupId: string) => ShareSettings
+  readonly newestImage: () => Promise<unknown>
   /** `share.delivery.delay.ms` */
   readonly delayMs: (topicId: string) => number
   readonly deadLetters: Pick<DeadLetters, 'write'>
@@ -55,6 +56,7 @@ export class SharePartitions {
       partition,
       persister,
       settings: () => settings(groupId),
+      newestImage: this.#options.newestImage,
       delayMs: () => delayMs(topicId),
       dueTimes: this.#dueTimes,
       counters,

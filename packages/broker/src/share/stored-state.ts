@@ -14,21 +14,26 @@ export interface StoredStateOptions extends WithProbes {
   readonly partition: Partition
   readonly persister: SharePersister
   readonly settings: () => ShareSettings
+  /** Resolves when this broker has applied the metadata that was committed before the call, or after a timeout. */
+  readonly newestImage: () => Promise<unknown>
   readonly clock: Clock
   readonly logger: Logger
 }
 
 /** `delayMs` is `share.delivery.delay.ms` of the topic. Rejects with ProtocolError. */
 export async function readStoredState(
-  { id, partition, persister, settings, clock, logger, probes }: StoredStateOptions,
+  { id, partition, persister, settings, newestImage, clock, logger, probes }: StoredStateOptions,
   { leaderEpoch, delayMs }: { readonly leaderEpoch: number; readonly delayMs: number },
 ): Promise<{ readonly stateEpoch: number; readonly records: InFlightRecords }> {
   const stored = await persister.read(id, leaderEpoch)
   const { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex } = stored
   probes?.reach('share.state-read')
   if (startOffset < 0) {
+    const latest = partition.highWatermark
+    // The start offset is chosen once, and the group's settings may have been written a moment ago through another broker.
+    await newestImage()
     const rules = settings()
-    const found = await initialOffset(partition, rules, clock)
+    const found = await initialOffset(partition, rules, { clock, latest })
     if (rules.offsetReset === 'earliest' && found > 0) {
       probes?.reach('share.deletion-reported')
       logger.warn(

@@ -47,6 +47,8 @@ export class ShareWorld {
   readonly denied: Denied[number][] = []
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
+  /** What the broker waits for when it catches up with the metadata store. */
+  catchUp: () => Promise<void> = async () => {}
   #image: MetadataImage
   readonly #handlers: { fetch: ReturnType<typeof shareFetch>; acknowledge: ReturnType<typeof shareAcknowledge> }
 
@@ -82,6 +84,7 @@ export class ShareWorld {
     this.shares = new ShareDelivery({
       ...ports,
       persister: this.states,
+      newestImage: () => this.catchUp().then(ports.image),
       brokerId: 1,
       partitions,
       lines,
@@ -141,6 +144,12 @@ export class ShareWorld {
   configure(name: string, value: string): void {
     const topic = this.#image.topicsById.get(TOPIC)!
     this.#replace({ ...topic, configs: new Map([...topic.configs, [name, value]]) })
+  }
+
+  /** Replaces the settings of the group `g`. */
+  configureGroup(group: { readonly [name: string]: string }): void {
+    const configs = new Map([[configKey('group', 'g'), { values: new Map(Object.entries(group)), revision: 2 }]])
+    this.#image = { ...this.#image, configs }
   }
 
   #replace(topic: TopicImage): void {
