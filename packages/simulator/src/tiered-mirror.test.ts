@@ -6,11 +6,12 @@ import { seededRandom } from '@ottla/base/random.ts'
 import { isCaughtUp, LinkedClusters, produce } from '@ottla/broker/testing/linked-clusters.ts'
 import { StillWorld } from '@ottla/broker/testing/still-world.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
-import { createTopics } from '@ottla/client/admin.ts'
+import { createTopics, deleteRecords } from '@ottla/client/admin.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 
-test('a restored mirror continues its copy after the uploaded records', async () => {
+/** The backup ends at offset 2, and the object store at 9. */
+async function restoreMirror(sourceStartOffset: number): Promise<void> {
   await using clusters = await LinkedClusters.start({}, TIERED_BROKER)
   const { time, network, there } = clusters
   const put = (count: number) => produce(clusters, there, Array(count).fill('v'.repeat(600)))
@@ -29,6 +30,7 @@ test('a restored mirror continues its copy after the uploaded records', async ()
   const content = { ...clusters.own.content, entries, history: [] }
   await put(8)
   await time.run(5000)
+  await clusters.until(deleteRecords(there, [{ topic: 'orders', partition: 0, beforeOffset: sourceStartOffset }]))
   const { objects } = clusters.own
   for (const world of [clusters.own, clusters.source]) await clusters.until(world[Symbol.asyncDispose]())
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
@@ -39,4 +41,8 @@ test('a restored mirror continues its copy after the uploaded records', async ()
   assert.equal((await clusters.mirrors())[0]!.endOffset, 9)
   clusters.source = await clusters.source.restart()
   await clusters.reach(isCaughtUp(10))
-})
+}
+
+test('a restored mirror continues its copy after the uploaded records', () => restoreMirror(0))
+
+test('also if the source has deleted the records that follow the backup', () => restoreMirror(5))

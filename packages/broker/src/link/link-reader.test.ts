@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
 import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { fakeCluster, metadataAnswer } from '@ottla/client/fake-broker.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
@@ -12,8 +13,16 @@ import { errorCode } from '@ottla/protocol/errors.ts'
 import { buildMirrorEndBatch } from '@ottla/protocol/records/batch-builder.ts'
 import type { Partition } from '../partition/partition.ts'
 import { LinkReader } from './link-reader.ts'
+import { Mirror } from './mirror.ts'
 
-const EMPTY = { index: 0, logStartOffset: 0, logEndOffset: 0, highWatermark: 0, lastRecordEpoch: -1, log: {} }
+const EMPTY = {
+  index: 0,
+  logStartOffset: 0,
+  logEndOffset: 0,
+  highWatermark: 0,
+  lastRecordEpoch: -1,
+  log: { isUsable: true },
+}
 
 /** An empty mirror that this broker leads. `steps` records each copied batch, and each end of the mirror. */
 function ledMirror(fields: object): { partition: Partition; steps: string[] } {
@@ -118,4 +127,13 @@ test('a new leader knows the end of its own copy from that of an earlier one in 
     await time.run(2000)
     assert.deepEqual([[...reader.mirrors][0]!.state, steps.length], ['ended', ends])
   }
+})
+
+test('a position that was taken while the log restarted is stale afterwards', () => {
+  const log = { truncations: 1, isUsable: false }
+  const { partition } = ledMirror({ log })
+  const mirror = new Mirror(partition, { sourceId: 'id', clock: new FakeTime() })
+  mirror.begin()
+  log.isUsable = true
+  assert.equal(mirror.isPositionStale, true)
 })

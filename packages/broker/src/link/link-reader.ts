@@ -270,6 +270,10 @@ export class LinkReader implements AsyncDisposable {
     try {
       const [beginning, end] = [await this.#ask(position, 'beginning'), await this.#ask(position, 'end')]
       if (!isCurrent()) return
+      if (mirror.isPositionStale) {
+        mirror.state = 'waiting'
+        return
+      }
       const { logEndOffset } = mirror.partition
       const isSameTopic = !position.isOfAnother(
         this.#options.client.metadata.topic(position.topic)?.topicId ?? position.topicId,

@@ -37,7 +37,7 @@ export class Mirror {
   isSkipping = false
   /** The batches fetched below this offset are known to continue this log, and not to be of a recreated topic. */
   verifiedOffset = 0
-  /** `Log.truncations` at the last `begin`. */
+  /** `Log.truncations` at the last `begin`; −1 if one was in progress. */
   #truncations = 0
   /** Since when the source has had a record that is missing here. Null: nothing is missing. */
   #behindSinceMs: number | null = null
@@ -53,10 +53,11 @@ export class Mirror {
 
   /** Where to continue in the source: at the end of the copy, or at the source's start if that is later. */
   begin(offset = this.partition.logEndOffset): PartitionPosition {
-    const { topicName: topic, index: partition, logEndOffset, lastRecordEpoch } = this.partition
+    const { topicName: topic, index: partition, log, logEndOffset, lastRecordEpoch } = this.partition
     this.isSkipping = offset > logEndOffset
     this.verifiedOffset = 0
-    this.#truncations = this.partition.log.truncations
+    // A truncation is counted before the end of the log moves.
+    this.#truncations = log.isUsable ? log.truncations : -1
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
     // The source says so if it lacks records that this copy has.
