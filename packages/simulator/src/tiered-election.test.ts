@@ -4,11 +4,14 @@ import { test } from 'node:test'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
 import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
 import { batchOf } from '@ottla/broker/testing/still-world.ts'
-import { createTopics } from '@ottla/client/admin.ts'
+import { createTopics, electLeaders } from '@ottla/client/admin.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
+import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
 import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
+import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
 type World = Awaited<ReturnType<typeof tieredWorld>>
 
@@ -114,13 +117,23 @@ test('a new leader retries a failed read of its manifest without waiting for a p
 })
 
 /** As `sender`, for an idempotent producer that the log does not know. Resolves with the error. */
-async function idempotentSender({ cluster, client }: World, brokerId: number) {
+async function idempotentSender(
+  { cluster, client }: World,
+  brokerId: number,
+  { transactionalId = null as string | null, producerId = 77, producerEpoch = 0 } = {},
+) {
   const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
   return async (baseSequence: number): Promise<string> => {
     const record = { value: `${baseSequence}`, timestampMs: cluster.time.wallMs() }
-    const records = batchOf({ producerId: 77, producerEpoch: 0, baseSequence, records: [record] })
+    const records = batchOf({
+      producerId,
+      producerEpoch,
+      baseSequence,
+      transactional: transactionalId !== null,
+      records: [record],
+    })
     const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records }] }]
-    const asked = leader.request(Produce, { acks: -1, timeoutMs: 5000, topicData }, { versionMax: 12 })
+    const asked = leader.request(Produce, { transactionalId, acks: -1, timeoutMs: 5000, topicData }, { versionMax: 11 })
     return errorName((await cluster.time.until(asked)).responses[0]!.partitionResponses[0]!.errorCode)
   }
 }
@@ -154,4 +167,92 @@ test('nor one of a diskless topic that was rejected after its upload', async () 
   await cluster.startBroker(1)
   await cluster.time.untilTrue(() => w.state().isr.length === 2)
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+})
+
+test('nor one that was rejected before the coordinator of its transaction was asked', async () => {
+  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  const { cluster, client } = w
+  const { time } = cluster
+  const transactionalId = 'orders'
+  const any = await time.until(client.connections.to(2, 'main'))
+  const find = () => time.until(any.request(FindCoordinator, { key: transactionalId, keyType: 1 }, { versionMax: 3 }))
+  await find()
+  await time.run(10_000)
+  cluster.objects.isDown = true
+  await cluster.stopBroker(1)
+  await time.run(2000)
+  const coordinator = await time.until(client.connections.to((await find()).nodeId, 'main'))
+  const { producerId, producerEpoch } = await time.until(
+    coordinator.request(InitProducerId, { transactionalId, transactionTimeoutMs: 600_000 }),
+  )
+  const added = {
+    v3AndBelowTransactionalId: transactionalId,
+    v3AndBelowProducerId: producerId,
+    v3AndBelowProducerEpoch: producerEpoch,
+    v3AndBelowTopics: [{ name: TOPIC, partitions: [0] }],
+  }
+  await time.until(coordinator.request(AddPartitionsToTxn, added, { versionMax: 3 }))
+  const send = await idempotentSender(w, 2, { transactionalId, producerId, producerEpoch })
+  assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
+  cluster.objects.isDown = false
+  await time.untilTrue(() => w.held(2).refusal === null)
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+})
+
+test('nor one that a leader without a session has rejected', async (t) => {
+  await using w = await tieredWorld({ replicas: [1, 2] })
+  await w.put(1)
+  const send = await idempotentSender(w, 1)
+  const abandoned = t.mock.getter(w.held(1).leaderRole!, 'isAbandoned', () => true)
+  assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
+  abandoned.mock.restore()
+  assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
+})
+
+test('a rejected retry does not block its producer after the log has forgotten it', async () => {
+  await using w = await tieredWorld({
+    replicas: [2, 1],
+    configs: { 'min.insync.replicas': '2' },
+    settings: { 'producer.id.expiration.ms': '60000', 'producer.id.expiration.check.interval.ms': '10000' },
+  })
+  const { cluster } = w
+  const send = await idempotentSender(w, 2)
+  assert.equal(await send(0), 'NONE')
+  await cluster.stopBroker(1)
+  assert.equal(await send(0), 'NOT_ENOUGH_REPLICAS')
+  await cluster.startBroker(1)
+  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  assert.equal(await send(0), 'NONE')
+  await cluster.time.run(310_000)
+  assert.equal(await send(1), 'NONE')
+})
+
+test('a replica that joins the ISR of a stale leader compares its own log when it is elected', async () => {
+  await using w = await tieredWorld({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
+  const { cluster } = w
+  const { time } = cluster
+  await w.put(2)
+  await time.run(1000)
+  await cluster.stopBroker(2)
+  cluster.pauseBroker(3)
+  await time.untilTrue(() => w.state().isr.length === 1)
+  await w.put(8)
+  await time.run(5000)
+  cluster.crashBroker(1, { power: false })
+  cluster.replaceDisk(1)
+  cluster.continueBroker(3)
+  for (const id of [2, 1]) await cluster.startBroker(id)
+  await time.run(20_000)
+  cluster.objects.latencyMs.get = 4000
+  void electLeaders(w.client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  await time.untilTrue(() => w.held(2)?.isLeader === true)
+  await time.untilTrue(() => w.state().isr.length === 3)
+  assert.equal(w.held(3).logEndOffset, 2)
+  const send = await sender(w, 3)
+  const stopped = cluster.endBroker(2)
+  await time.untilTrue(() => w.held(3).isLeader)
+  cluster.objects.latencyMs.get = 50
+  assert.equal(await time.until(send()), 9)
+  await time.until(stopped)
+  assert.deepEqual(await w.read(), [...numbers(9), 'value'])
 })

@@ -2,12 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { incrementalAlterConfigs } from '@ottla/client/admin/configs.ts'
-import { electLeaders, listOffsets } from '@ottla/client/admin.ts'
+import { createTopics, electLeaders, listOffsets } from '@ottla/client/admin.ts'
 import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { Producer } from '@ottla/client/producer/producer.ts'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
 import { errorName } from '@ottla/protocol/errors.ts'
-import { PLACE, TOPIC, tieredWorld } from './tiered-world.ts'
+import { PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
 type World = Awaited<ReturnType<typeof tieredWorld>>
 
@@ -91,3 +93,20 @@ for (const kept of [0, 2]) {
     assert.deepEqual(delivered, [7, 8])
   })
 }
+
+test('an empty partition that fails over during an outage does not block the readers of its topic', async () => {
+  await using w = await tieredWorld({ replicas: [2] })
+  const { cluster, client } = w
+  const { time } = cluster
+  const assignments = [
+    [2, 3, 1],
+    [1, 2, 3],
+  ]
+  await time.until(createTopics(client, [{ name: 'sparse', assignments, configs: TIERED }]))
+  const producer = new Producer(client)
+  await time.until(producer.send('sparse', { partition: 0, value: 'local' }))
+  await time.until(producer[Symbol.asyncDispose]())
+  cluster.objects.isDown = true
+  await cluster.stopBroker(1)
+  assert.deepEqual(await time.until(readValues(client, 'sparse')), ['local'])
+})

@@ -18,6 +18,7 @@ import type { TopicImage } from '../metadata/image/metadata-image.ts'
 import type { RequestInspections } from '../partition/leader/batch-inspector.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
 import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'
+import { sequenceOf } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import { missingTopic, resolveTopic } from './partitions/topics.ts'
@@ -178,6 +179,7 @@ function appendInTransaction(producing: Producing, partition: Partition, batch: 
   const { kept, agreement } = askForTransaction(parts.leaderTransactions, partition, first)
   return agreement.then((agreed) => () => {
     const isRefused = typeof agreed === 'object' && 'error' in agreed
+    if (isRefused) partition.noteRejected(sequenceOf(kept.buffer, kept.at), agreed.error)
     const row = isRefused
       ? failedRow(partition.index, agreed.error, errorMessage(agreed.error))
       : append(producing, partition, { ...batch, ...kept, guard: agreed })
@@ -289,8 +291,11 @@ function checkBatch(
   partition: Partition,
   records: Buffer,
 ): ProducedBatch | Refusal {
-  if (partition.leaderRole?.isAbandoned === true) return refuse('NOT_LEADER_OR_FOLLOWER')
   const batch = checkProducedRecords(records, { zstdAllowed: context.apiVersion >= 7 })
+  if (partition.leaderRole?.isAbandoned === true) {
+    if (!('error' in batch)) partition.noteRejected(sequenceOf(batch.buffer, batch.at), 'NOT_LEADER_OR_FOLLOWER')
+    return refuse('NOT_LEADER_OR_FOLLOWER')
+  }
   if ('error' in batch) return batch
   if (request.acks < -1 || request.acks > 1) return refuse('INVALID_REQUIRED_ACKS')
   if (topic.internal && context.clientId !== ADMIN_CLIENT_ID) return refuse('INVALID_TOPIC_EXCEPTION')

@@ -229,8 +229,12 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1
   }
-  /** See `Tiers.isEndUnknown`. Readers may have valid positions beyond the end of this leader's log. */
+  /** Readers may have valid positions beyond the end of this leader's log. Only appends wait for an empty log that is not in doubt. */
   get isEndUnknown(): boolean {
+    return this.#awaitsManifest && !this.remote!.comparison.isVerified
+  }
+  /** See `Tiers.isEndUnknown`. */
+  get #awaitsManifest(): boolean {
     return this.isTiered && this.isLeader && this.logStart.tiers!.isEndUnknown
   }
   /** `remote.storage.enable` */
@@ -281,6 +285,8 @@ export class Partition implements FollowedPartition, TieredPartition {
       this.#leader?.end()
       this.#leader = null
       this.#follower = new FollowerRole(this.#followerHost())
+      // The leader may be as stale as this log, and let it join the ISR before its own comparison.
+      if (!this.#image.isr.includes(this.#localBrokerId)) this.remote?.comparison.doubt()
       return
     }
     this.#follower = null
@@ -313,7 +319,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       scratch: this.#scratch,
       diskless: this.logStart.tiers?.diskless ?? null,
       refusal: () => this.refusal,
-      onRejected: (batch, error) => this.#rejected(batch, error),
+      onRejected: (batch, error) => this.noteRejected(batch, error),
       onLostMarker: (producerId) => this.transactions.reportLostMarker(producerId),
     })
   }
@@ -401,7 +407,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Why nothing can be appended here now; null if it can. */
   get refusal(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
-    if (!this.isLeader || this.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+    if (!this.isLeader || this.#awaitsManifest) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while it cuts its log: what is in the log now may be gone in a moment.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
@@ -409,7 +415,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** A new leader compares its log with the object store, and will accept batches in a moment. This is true for seconds at most. */
   get isComparing(): boolean {
-    return this.remote?.comparison.isRecent === true && this.isEndUnknown
+    return this.remote?.comparison.isRecent === true && this.#awaitsManifest
   }
 
   /** Without an object store, this broker has no place for the records of a diskless partition. */
@@ -421,12 +427,13 @@ export class Partition implements FollowedPartition, TieredPartition {
     const refusal = this.refusal
     if (refusal === 'KAFKA_STORAGE_ERROR' && this.#isHomeless) return refuse(refusal, HOMELESS)
     const result = refusal === null ? this.#leader!.appends.append(request) : refuse(refusal)
-    if (result.kind === 'refused') this.#rejected(sequenceOf(request.buffer, request.at), result.error)
+    if (result.kind === 'refused') this.noteRejected(sequenceOf(request.buffer, request.at), result.error)
     else this.traffic.inBytes += request.end - request.at
     return result
   }
 
-  #rejected(batch: BatchSequence, error: ErrorName): void {
+  /** See rejected-batches.ts. For every rejection of a producer's batch, also one before `append`. */
+  noteRejected(batch: BatchSequence, error: ErrorName): void {
     if (this.isTiered) this.#leader?.appends.rejected.add(batch, error)
   }
 

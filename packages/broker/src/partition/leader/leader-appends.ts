@@ -59,7 +59,7 @@ const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until 
 export class LeaderAppends {
   readonly guards = new TransactionGuards()
   /** They end with the role: another leader may accept the retries. */
-  readonly rejected = new RejectedBatches()
+  readonly rejected: RejectedBatches
   readonly #leader: AppendingLeader
   readonly #log: Log
   readonly #probes: WithProbes['probes']
@@ -75,6 +75,7 @@ export class LeaderAppends {
     this.#log = options.log
     this.#probes = options.cluster.probes
     this.#clock = options.clock
+    this.rejected = new RejectedBatches(options.clock)
     this.#scratch = options.scratch
     this.#diskless = options.diskless
     this.#refusal = options.refusal

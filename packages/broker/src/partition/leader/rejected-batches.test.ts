@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { batchOf } from '../../testing/still-world.ts'
 import { RejectedBatches, sequenceOf } from './rejected-batches.ts'
 
+const CLOCK = { monotonicMs: () => 0 }
 const UNKNOWN = { remembersBatchesOf: () => false }
 const KNOWN = { remembersBatchesOf: () => true }
 
@@ -11,7 +12,7 @@ function batch(baseSequence: number, { producerId = 5, producerEpoch = 0 } = {})
 }
 
 test('later batches wait for the first that was rejected, and for no others', () => {
-  const rejected = new RejectedBatches()
+  const rejected = new RejectedBatches(CLOCK)
   for (const sequence of [1, 0, 2]) rejected.add(sequenceOf(batch(sequence), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), true)
   assert.equal(rejected.isOvertakenBy(batch(3, { producerId: 6 }), 0, UNKNOWN), false)
@@ -20,25 +21,25 @@ test('later batches wait for the first that was rejected, and for no others', ()
 })
 
 test('a producer that has given the batch up goes on with its next epoch', () => {
-  const rejected = new RejectedBatches()
+  const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(4, { producerEpoch: 1 }), 0, UNKNOWN), false)
 })
 
 test('the log itself checks the sequences of a producer that it knows', () => {
-  const rejected = new RejectedBatches()
+  const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(7), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(8), 0, KNOWN), false)
 })
 
 test('batches without a producer id are never held up', () => {
-  const rejected = new RejectedBatches()
+  const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batchOf(), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batchOf(), 0, UNKNOWN), false)
 })
 
 test('a batch that is rejected for its content holds up no other', () => {
-  const rejected = new RejectedBatches()
+  const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'INVALID_RECORD')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), false)
 })

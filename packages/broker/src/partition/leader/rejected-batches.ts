@@ -4,12 +4,15 @@
  *
  * Only tiered partitions record rejections: their object store makes them frequent. Other partitions behave as in Kafka.
  */
+import type { Clock } from '@ottla/base/time/clock.ts'
 import type { ErrorName } from '@ottla/protocol/errors.ts'
 import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records/batch.ts'
 import type { ProducerStates } from '../../log/producers/producer-state.ts'
 
 /** The oldest are forgotten: their producers have retried, or have given up. */
 const PRODUCERS_MAX = 10_000
+/** By then no later batch is still in flight. The rejected one may never come again: it may have been a retry of one that the log has. */
+const KEPT_MS_MAX = 300_000
 const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
 
 export interface BatchSequence {
@@ -25,27 +28,37 @@ export function sequenceOf(batch: Buffer, at: number): BatchSequence {
 
 export class RejectedBatches {
   /** The first rejected batch of each producer. Null until there is one. */
-  #first: Map<number, BatchSequence> | null = null
+  #first: Map<number, BatchSequence & { readonly rejectedMs: number }> | null = null
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
 
   add(batch: BatchSequence, error: ErrorName): void {
     const { producerId, epoch, sequence } = batch
     if (producerId < 0 || sequence < 0 || !TRANSIENT.includes(error)) return
     this.#first ??= new Map()
-    const known = this.#first.get(producerId)
-    if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence <= sequence))) return
+    const known = this.#firstOf(producerId)
+    if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence < sequence))) return
     this.#first.delete(producerId)
-    this.#first.set(producerId, batch)
+    this.#first.set(producerId, { ...batch, rejectedMs: this.#clock.monotonicMs() })
     if (this.#first.size > PRODUCERS_MAX) this.#first.delete(this.#first.keys().next().value!)
   }
 
   /** For a batch that is about to be appended: whether it would come before one that is still missing. */
   isOvertakenBy(batch: Buffer, at: number, producers: Pick<ProducerStates, 'remembersBatchesOf'>): boolean {
-    const known = this.#first?.get(batchProducerId(batch, at))
+    const known = this.#firstOf(batchProducerId(batch, at))
     if (known === undefined) return false
     const isMissing = known.epoch === batchProducerEpoch(batch, at) && batchBaseSequence(batch, at) > known.sequence
     // The log checks the sequences of producers that it knows.
     if (isMissing && !producers.remembersBatchesOf(known.producerId)) return true
     this.#first!.delete(known.producerId)
     return false
+  }
+
+  #firstOf(producerId: number): BatchSequence | undefined {
+    const known = this.#first?.get(producerId)
+    return known !== undefined && this.#clock.monotonicMs() - known.rejectedMs < KEPT_MS_MAX ? known : undefined
   }
 }

@@ -55,6 +55,10 @@ export class LogComparison implements LogDoubt {
     return this.#parts.clock.monotonicMs() - this.#dueSinceMs < HOLD_MS_MAX
   }
 
+  get isVerified(): boolean {
+    return this.#state === 'verified'
+  }
+
   doubt(): void {
     this.#dueSinceMs = this.#parts.clock.monotonicMs()
     this.#state = 'unverified'

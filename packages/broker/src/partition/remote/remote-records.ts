@@ -93,6 +93,8 @@ export interface LogDoubt {
   blocksAppends(): boolean
   /** Whether a comparison that is pending has been so for a few seconds at most. */
   readonly isRecent: boolean
+  /** Whether the log is known to have all records of the manifest. */
+  readonly isVerified: boolean
   /** The log may lack committed records. */
   doubt(): void
   /** This replica has become the leader, or its log was truncated after that. */
