@@ -152,7 +152,8 @@ export class RegistryFormat implements LateFormat<unknown> {
         })
       }
       const isUnknown = error instanceof SchemaRegistryError && error.code === 'unknown'
-      if (isUnknown) throw new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
+      // With the registry's error as its cause, the record would not be to blame, and never become a dead letter.
+      if (isUnknown) throw new FormatError(`the registry has no schema ${nameOf(path)}`)
       throw error instanceof SchemaRegistryError
         ? error
         : new FormatError(`${nameOf(path)}: ${textOf(error)}`, { cause: error })

@@ -7,6 +7,7 @@ import { NetworkError } from '@ottla/base/network/network.ts'
 import { selfSigned, testServerTls } from '@ottla/base/network/tls/certificates.fixture.ts'
 import { seededRandom } from '@ottla/base/random.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { blameOf } from '../blame.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { SchemaRegistryError } from '../errors.ts'
 import { settled } from '../fake-broker.ts'
@@ -256,6 +257,7 @@ test('a record that cannot be decoded is a value, and the registry is not asked 
   ] as const) {
     const { error } = await topic.decode(received({ value: Buffer.from(hex, 'hex') }))
     assert.match(error!.message, reason)
+    assert.equal(blameOf(error), 'record')
   }
   // A schema that cannot be compiled is not the fault of its records.
   await assert.rejects(topic.decode(received({ value: Buffer.from('000000000100', 'hex') })), { code: 'invalid' })
