@@ -9,6 +9,7 @@ import { runCommand } from '@ottla/cli/run.ts'
 import { fakeStreams } from '@ottla/cli/testing.ts'
 import { openClient } from '@ottla/client/client.ts'
 import type { ClientEvent } from '@ottla/client/client-events.ts'
+import { ProducerFencedError, SchemaRegistryError } from '@ottla/client/errors.ts'
 import { formats } from '@ottla/client/formats.ts'
 import { Kafka } from '@ottla/client/kafka.ts'
 import type { Job, WorkOptions } from '@ottla/client/queue/worker.ts'
@@ -21,9 +22,9 @@ const SETTINGS = {
   'transaction.state.log.num.partitions': '1',
 }
 
-async function fixture() {
+async function fixture(settings: Record<string, string> = {}) {
   const stack = new AsyncDisposableStack()
-  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS }))
+  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: { ...SETTINGS, ...settings } }))
   const events: ClientEvent[] = []
   const connect = () => stack.use(new Kafka({ brokers: broker.bootstrap, onEvent: (event) => events.push(event) }))
   const kafka = connect()
@@ -124,6 +125,46 @@ test('after its last attempt a job is a dead letter with its headers and the err
   assert.deepEqual(others, [])
   assert.equal(it.events.filter(({ type }) => type === 'job-dead').length, 1)
   assert.deepEqual(await it.queue.counts(), { waiting: 0, active: 0, delayed: null, dead: 1 })
+})
+
+test('an outage of the schema registry uses up no attempt', async () => {
+  await using it = await fixture()
+  await it.queue.add('good')
+  let failuresLeft = 12
+  const decode = async (bytes: Buffer): Promise<string> => {
+    if (failuresLeft-- > 0) throw new SchemaRegistryError('The registry is unavailable', 'away')
+    return String(bytes)
+  }
+  const queue = it.kafka.queue('mails', { value: { isLate: true, encode: (text: string) => text, decode } })
+  const handled = deferred<number>()
+  const working = queue.work(({ attempt }) => handled.resolve(attempt), { attempts: 1, backoff: NO_BACKOFF })
+  assert.equal(await handled.promise, 1)
+  await Promise.all([working, it.kafka.close()])
+})
+
+test('a fatal error ends the worker, and its job keeps all attempts', async () => {
+  await using it = await fixture()
+  await it.queue.add('good')
+  const error = new ProducerFencedError('Fenced')
+  const working = it.queue.work(() => Promise.reject(error), { attempts: 1 })
+  await assert.rejects(working, error)
+  const attempts: number[] = []
+  await it.work(({ attempt }, stop) => attempts.push(attempt) && stop())
+  assert.deepEqual(attempts, [1])
+})
+
+test('an add that may not create the queue names the ACLs, and succeeds once it has them', async () => {
+  await using it = await fixture({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  })
+  const admin = await it.kafka.admin()
+  const group = { resourceType: 'group', resourceName: 'mails', patternType: 'literal' } as const
+  const acl = { ...group, principal: 'User:ANONYMOUS', host: '*', permission: 'deny', operation: 'all' } as const
+  await admin.createAcls([acl])
+  await assert.rejects(it.queue.add('a'), { error: 'GROUP_AUTHORIZATION_FAILED', message: /needs the ACLs Create/ })
+  await admin.deleteAcls([acl])
+  await it.queue.add('b')
 })
 
 test('the broker writes the dead letter if the worker cannot', async () => {

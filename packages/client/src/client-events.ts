@@ -69,6 +69,8 @@ export type ClientFacts =
       readonly offset: number
       readonly error: Error
     }
+  /** A share consumer lacks the Read ACL on a topic. It reads its other topics, and this one when it may. */
+  | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
 
@@ -119,6 +121,7 @@ export class ClientEvents {
     'commit-failed': 0,
     'record-released': 0,
     'job-dead': 0,
+    'topic-denied': 0,
     'consumer-failed': 0,
   }
 
@@ -167,6 +170,7 @@ function levelOf(facts: ClientFacts): ClientEvent['level'] {
       return 'info'
     case 'connection-lost':
       return facts.requestCount > 0 ? 'warn' : 'info'
+    case 'topic-denied':
     case 'consumer-failed':
       return 'error'
     default:
@@ -211,6 +215,8 @@ function messageOf(facts: ClientFacts): string {
       const { queue, partition, offset, error } = facts
       return `Queue "${queue}": the job at offset ${offset} of partition ${partition} is dead: ${error.message}`
     }
+    case 'topic-denied':
+      return `Group "${facts.group}": this member needs the Read ACL on topic "${facts.topic}"`
     case 'consumer-failed':
       return `Group "${facts.group}": the consumer has left: ${facts.error.message}`
   }

@@ -215,7 +215,7 @@ test('disposing the client ends a consumer that is reading', async () => {
   assert.equal(it.client.parts.size, 0)
 })
 
-test('a topic that the member may not read ends the calls that read', async () => {
+test("a topic that the member may not read is reported once, and ends only a queue's worker", async () => {
   await using it = await world()
   const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), acknowledgeErrorCode: 0 }
   const row = { ...denied, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }
@@ -225,7 +225,11 @@ test('a topic that the member may not read ends the calls that read', async () =
     return { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [], responses }
   })
   const handled = it.consumer.forEach(() => {})
-  await assert.rejects(settled(it.time, handled, 2_000), /Cannot use topic "t": TOPIC_AUTHORIZATION_FAILED/)
+  const worker = ShareConsumer.joinAsWorker(it.client, { group: 'g', topics: ['t'] })
+  const worked = worker.forEach(() => {})
+  await assert.rejects(settled(it.time, worked, 3_000), /Cannot use topic "t": TOPIC_AUTHORIZATION_FAILED/)
+  assert.equal(it.client.metrics().eventCounts['topic-denied'], 1)
+  await settled(it.time, Promise.all([handled, it.consumer.leave(), worker.leave()]), 6_000)
 })
 
 test('a record is released whatever its handler throws', async () => {

@@ -4,9 +4,11 @@
  */
 import { pause } from '@ottla/base/time/repeat.ts'
 import type { Timer } from '@ottla/base/time/timers.ts'
+import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
+import { topicError } from '../metadata.ts'
 import { checkOptions } from '../option-names.ts'
 import { messageOf } from './group/dead-letters.ts'
 import type { HeldRecord } from './share/held-record.ts'
@@ -53,6 +55,7 @@ const BACKOFF_MS_MAX = 30_000
 export class ShareConsumer {
   readonly #client: Client
   readonly #options: ShareConsumerOptions
+  readonly #isWorker: boolean
   readonly #membership: ShareMembership
   readonly #sessions = new Map<number, { readonly session: ShareSession; readonly running: Promise<void> }>()
   readonly #joined: Promise<void>
@@ -60,7 +63,11 @@ export class ShareConsumer {
   readonly #cutting = new AbortController()
   readonly #ready: ReadyRecords
   /** Records whose handler has thrown, until they are released. */
-  readonly #backingOff = new Map<Delivery, Timer>()
+  readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
+  /** How often a delivery was repeated, because its record was not to blame for the error. */
+  readonly #repeats = new WeakMap<Delivery, number>()
+  /** The topics that `topic-denied` has reported since the last records. */
+  readonly #denied = new Set<string>()
   #assigned: readonly SharedPartition[] = []
   /** The partitions that the member reads, by their leader. */
   #partitions = new Map<number, SharedPartition[]>()
@@ -77,10 +84,19 @@ export class ShareConsumer {
       throw new TypeError("Cannot join a share group: it needs group: 'NAME' and topics: ['NAME', …]")
     if (!Number.isSafeInteger(recordsMax) || recordsMax < 1)
       throw new RangeError(`Cannot take ${recordsMax} records at a time: give a whole number from 1 on`)
-    return new ShareConsumer(client, options)
+    return new ShareConsumer(client, options, { isWorker: false })
   }
 
-  private constructor(client: Client, options: ShareConsumerOptions) {
+  /**
+   * @internal For the worker of a queue. `forEach` rejects if it may not read a topic, and an error uses up a delivery only if the record is
+   * to blame.
+   */
+  static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
+    return new ShareConsumer(client, options, { isWorker: true })
+  }
+
+  private constructor(client: Client, options: ShareConsumerOptions, { isWorker }: { isWorker: boolean }) {
+    this.#isWorker = isWorker
     this.#client = client
     this.#options = options
     const { recordsMax = RECORDS_MAX } = options
@@ -131,7 +147,7 @@ export class ShareConsumer {
    * handler takes, the consumer renews its lock. If the lock is lost all the same, `record.signal` aborts.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
-   * signal's reason, or if the consumer cannot be a member of the group or may not read a topic.
+   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that it may not read.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -217,8 +233,8 @@ export class ShareConsumer {
     await Promise.allSettled(
       this.#sessions.values().map(async ({ session, running }) => {
         await running
+        for (const delivery of this.#backingOff.keys()) this.#endBackoff(delivery)
         this.#ready.returnOlder(Number.POSITIVE_INFINITY)
-        for (const delivery of this.#backingOff.keys()) this.#release(delivery)
         await session.end({ signal })
       }),
     )
@@ -272,9 +288,12 @@ export class ShareConsumer {
       memberId: this.#membership.memberId,
       partitions: () => this.#partitions.get(nodeId) ?? [],
       wantedCount: (asking) => this.#ready.wantedCount(asking),
-      onRecords: (deliveries) => this.#ready.add(deliveries),
+      onRecords: (deliveries) => {
+        if (this.#denied.size > 0) for (const { record } of deliveries) this.#denied.delete(record.topic)
+        this.#ready.add(deliveries)
+      },
       onMoved: () => this.#refresh(),
-      onDenied: (error) => this.#fail(error),
+      onDenied: (topic) => this.#reportDenied(topic),
       onFailed: (records, error) => this.#reportFailed(records, error),
     })
     const signals = { stop: this.#stopping.signal, cut: this.#cutting.signal }
@@ -284,6 +303,12 @@ export class ShareConsumer {
     })
     if (this.#sessions.size === 0) void this.#checkLocks()
     this.#sessions.set(nodeId, { session, running })
+  }
+
+  #reportDenied(topic: string): void {
+    if (this.#isWorker) return this.#fail(topicError(topic, 'TOPIC_AUTHORIZATION_FAILED'))
+    if (!this.#denied.has(topic)) this.#client.events.tell({ type: 'topic-denied', group: this.#options.group, topic })
+    this.#denied.add(topic)
   }
 
   #reportFailed(failed: readonly HeldRecord[], error: Error): void {
@@ -318,13 +343,14 @@ export class ShareConsumer {
       const error = cause instanceof Error ? cause : new Error(messageOf(cause))
       const { topic, partition, offset } = record
       this.#client.events.tell({ type: 'record-released', group: this.#options.group, topic, partition, offset, error })
-      const delayMs = this.#pauseMsOf(delivery, backoffMs)
-      if (delayMs > 0)
-        this.#backingOff.set(
-          delivery,
-          this.#client.ports.timers.after(delayMs, () => this.#release(delivery)),
-        )
-      else record.release()
+      const isRepeated = this.#isWorker && blameOf(cause) !== 'record' && !record.signal.aborted
+      if (isRepeated) this.#repeats.set(delivery, (this.#repeats.get(delivery) ?? 0) + 1)
+      const delayMs = this.#pauseMsOf(delivery, { backoffMs, isRepeated })
+      // A repeat always waits for a timer, or a handler that keeps failing would block the event loop.
+      if (delayMs > 0 || (isRepeated && !this.#stopping.signal.aborted)) {
+        const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
+        this.#backingOff.set(delivery, { timer, isRepeated })
+      } else record.release()
     } finally {
       this.#ready.prefetch.handled(this.#nowMs - startMs)
     }
@@ -332,23 +358,27 @@ export class ShareConsumer {
 
   /** 0 if the record does not come again, or cannot wait here. An error of `backoffMs` ends the calls that read. */
   #pauseMsOf(
-    { record: { deliveryCount }, held, session }: Delivery,
-    backoffMs: (deliveryCount: number) => number,
+    delivery: Delivery,
+    { backoffMs, isRepeated }: { backoffMs: (deliveryCount: number) => number; isRepeated: boolean },
   ): number {
-    const isLast = deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
+    const { record, held, session } = delivery
+    const isLast = !isRepeated && record.deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
     if (isLast || held.isSettled || held.isLost || this.#stopping.signal.aborted) return 0
     try {
-      return backoffMs(deliveryCount)
+      return backoffMs(isRepeated ? this.#repeats.get(delivery)! : record.deliveryCount)
     } catch (error) {
       this.#fail(error as Error)
       return 0
     }
   }
 
-  #release(delivery: Delivery): void {
-    this.#backingOff.get(delivery)?.cancel()
+  /** A repeated delivery goes to a free handler, or back to its broker without being counted. */
+  #endBackoff(delivery: Delivery): void {
+    const { timer, isRepeated } = this.#backingOff.get(delivery)!
+    timer.cancel()
     this.#backingOff.delete(delivery)
-    delivery.record.release()
+    if (isRepeated && !delivery.record.signal.aborted) this.#ready.add([delivery])
+    else delivery.record.release()
   }
 
   async #checkLocks(): Promise<void> {

@@ -35,6 +35,8 @@ const ACCEPTS_DEAD_LETTERS = { 'errors.deadletterqueue.group.enable': 'true' }
 const DELIVERY = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' }
 /** For the response of one leader. After that the leaders are looked up again. */
 const LEADER_MS_MAX = 2_000
+/** For a topic that another client has just created. */
+const NEW_TOPIC_MS_MAX = 2_000
 /** Retention also removes unfinished jobs, and Kafka's default of a week is an ordinary delay. */
 const RETENTION_MS = 30 * 24 * 3_600_000
 
@@ -54,6 +56,22 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
   const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
   const retentionMs = Number(settingIn(entries, 'retention.ms'))
   return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }
+}
+
+/** For a client that was denied a step of `setUpQueue`. Rejects with that error and the ACLs if the queue's topic does not exist. */
+export async function requireTopic(client: Client, name: string, denial: ProtocolError): Promise<void> {
+  try {
+    await client.metadata.find(name, { timeoutMs: NEW_TOPIC_MS_MAX, autoCreate: false })
+  } catch (error) {
+    // The producer retries or reports the other errors.
+    if (!isUnknownTopic(error)) return
+    const acls =
+      'Create and DescribeConfigs on its topic and its dead-letter topic, and DescribeConfigs and AlterConfigs on its group'
+    throw new ProtocolError(
+      denial.error,
+      `Cannot create the queue "${name}", which needs the ACLs ${acls}: ${denial.message}`,
+    )
+  }
 }
 
 /**

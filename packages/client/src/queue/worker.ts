@@ -7,6 +7,7 @@
  */
 import type { RecordHeader } from '@ottla/protocol/records/record.ts'
 import { unlessAborted } from '../abort.ts'
+import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { messageOf } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
@@ -92,6 +93,8 @@ export class Worker<Value> {
   readonly #options: WorkOptions & { readonly attempts: number }
   readonly #consumer: ShareConsumer
   readonly #closing = new AbortController()
+  /** Aborts with a fatal error of a handler. */
+  readonly #failing = new AbortController()
   /** Ends the wait for running handlers. */
   readonly #abandoning = new AbortController()
   /** Settles when the worker has left its group. */
@@ -101,7 +104,7 @@ export class Worker<Value> {
     this.#parts = parts
     this.#options = options
     const { client, queue } = parts
-    this.#consumer = ShareConsumer.join(client, { group: queue, topics: [queue], recordsMax: RECORDS_MAX })
+    this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics: [queue], recordsMax: RECORDS_MAX })
     // `kafka.close` must not make the consumer leave while handlers run.
     client.parts.delete(this.#consumer)
     client.parts.add(this)
@@ -125,7 +128,7 @@ export class Worker<Value> {
     const handling = this.#consumer.forEach(handle, {
       concurrency,
       backoffMs: (attempt) => backoffMs(attempt, { backoff, random: client.ports.random }),
-      signal: signal === undefined ? closing : AbortSignal.any([closing, signal]),
+      signal: AbortSignal.any([closing, this.#failing.signal, ...(signal === undefined ? [] : [signal])]),
     })
     try {
       await unlessAborted(handling, this.#abandoning.signal)
@@ -137,7 +140,7 @@ export class Worker<Value> {
     }
   }
 
-  /** If it rejects, the job is released after its backoff. */
+  /** If it rejects, the job runs again after its backoff. That uses up an attempt only if the job is to blame. */
   async #handle(record: ShareRecord): Promise<void> {
     let isLast = record.deliveryCount >= this.#options.attempts
     try {
@@ -149,7 +152,10 @@ export class Worker<Value> {
       await this.#attempt(record, value as Value)
     } catch (error) {
       // Without the lock, the job is up to the broker and its next worker.
-      if (!isLast || record.signal.aborted) throw error
+      if (record.signal.aborted) throw error
+      const blame = blameOf(error)
+      if (blame === 'fatal') this.#failing.abort(error)
+      if (!isLast || blame !== 'record') throw error
       await this.#deadLetter(record, error)
     }
   }

@@ -13,7 +13,6 @@ import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import { DisposedError, UnsupportedVersionError } from '../../errors.ts'
-import { topicError } from '../../metadata.ts'
 import { backoffMs } from '../../retry.ts'
 import { WakeableSleep } from '../group/wakeable-sleep.ts'
 import { type AcknowledgedPlace, type Acknowledgement, batchesOf, keyOf } from './acknowledgements.ts'
@@ -43,7 +42,7 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   /** The metadata names another leader, or has to be requested. */
   readonly onMoved: () => void
   /** The member may not read one of its topics. Heartbeats do not report that, because they need only Describe. */
-  readonly onDenied: (error: Error) => void
+  readonly onDenied: (topic: string) => void
 }
 
 /** How long a broker waits for records, in ms. */
@@ -272,7 +271,7 @@ export class ShareSession {
         if (place === undefined) continue
         const error = errorName(row.errorCode)
         if (error !== 'NONE') errors++
-        if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicError(place.topic, error))
+        if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(place.topic)
         for (const { offset, deliveryCount, record } of acquiredOffsets(place, row)) {
           const held = new HeldRecord({ place, key, offset, lock })
           const { records } = this
