@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HttpReply, HttpRequest } from '@ottla/base/network/http-request.ts'
+import type { HttpReply, OutgoingRequest } from '@ottla/base/network/http-request.ts'
 import { NetworkError } from '@ottla/base/network/network.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { AuthenticationError } from '@ottla/client/errors.ts'
@@ -15,9 +15,12 @@ const REQUEST: TokenRequest = {
   encodes: false,
 }
 
-async function ask(reply: HttpReply, more: Partial<TokenRequest> = {}): Promise<{ token: string; sent: HttpRequest }> {
-  const sent: HttpRequest[] = []
-  const http = async (request: HttpRequest): Promise<HttpReply> => {
+async function ask(
+  reply: HttpReply,
+  more: Partial<TokenRequest> = {},
+): Promise<{ token: string; sent: OutgoingRequest }> {
+  const sent: OutgoingRequest[] = []
+  const http = async (request: OutgoingRequest): Promise<HttpReply> => {
     sent.push(request)
     return reply
   }

@@ -8,7 +8,7 @@ import { deferred } from '../deferred.ts'
 import { NetworkError, networkError } from './network.ts'
 import type { ClientTls } from './tls/tls-settings.ts'
 
-export interface HttpRequest {
+export interface OutgoingRequest {
   /** Its protocol is http or https. */
   readonly url: URL
   readonly headers?: Readonly<Record<string, string>>
@@ -24,7 +24,7 @@ export interface HttpReply {
 }
 
 /** Rejects with NetworkError. The message has no part of the request except host and path. */
-export type HttpClient = (request: HttpRequest) => Promise<HttpReply>
+export type HttpClient = (request: OutgoingRequest) => Promise<HttpReply>
 
 /** For the whole exchange. */
 const TIMEOUT_MS = 10_000

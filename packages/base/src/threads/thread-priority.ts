@@ -1,6 +1,5 @@
 /** Lets the other threads of the process have the processor first, if both want it. */
-import fs from 'node:fs'
-import os from 'node:os'
+import { fs, os } from '../node-modules.ts'
 
 /** As `nice -n 10`. */
 const LOWER = 10

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchesIn, batchRecordCount } from '@ottla/protocol/records/batch.ts'
 import { buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { batchOf } from '../testing/still-world.ts'
 import { forClients } from './read-lease.ts'
+import { testBatch } from './testing.ts'
 
 const LEADER_EPOCH_AT = 12
 const END = buildMirrorEndBatch({ topicId: 'id', timestampMs: 1 })
@@ -29,12 +29,12 @@ function recordCounts(...parts: Buffer[]): number[] {
 }
 
 test('the end of a copy is emptied after copied records, after abort markers, and at the start of a read', () => {
-  assert.deepEqual(recordCounts(inEpoch(0, batchOf()), inEpoch(7, ABORT, END, batchOf())), [1, 1, 0, 1])
+  assert.deepEqual(recordCounts(inEpoch(0, testBatch()), inEpoch(7, ABORT, END, testBatch())), [1, 1, 0, 1])
   assert.deepEqual(recordCounts(inEpoch(7, ABORT), inEpoch(7, ABORT, END)), [1, 1, 0])
-  assert.deepEqual(recordCounts(inEpoch(7, END, batchOf())), [0, 1])
+  assert.deepEqual(recordCounts(inEpoch(7, END, testBatch())), [0, 1])
 })
 
 test('the search ends at the first records of the last leader epoch', () => {
   // No log has this order. It shows which batches are looked at.
-  assert.deepEqual(recordCounts(inEpoch(7, ABORT, batchOf(), END)), [1, 1, 1])
+  assert.deepEqual(recordCounts(inEpoch(7, ABORT, testBatch(), END)), [1, 1, 1])
 })

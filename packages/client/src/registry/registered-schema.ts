@@ -1,27 +1,13 @@
 /** Schemas as a registry has them, each with all schemas that it refers to. */
 import { SchemaRegistryError } from '../errors.ts'
 import type { RegistryConnection } from './registry-connection.ts'
-
-export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF'
+import type { ReferencedSchema, RegisteredSchema } from './schema-kind.ts'
 
 /** How a schema names another one: `name` is what stands in its text, as the name of a type or file. */
 export interface SchemaReference {
   readonly name: string
   readonly subject: string
   readonly version: number
-}
-
-export interface ReferencedSchema {
-  readonly name: string
-  readonly text: string
-}
-
-export interface RegisteredSchema {
-  /** One of SchemaType, or another one that this registry has. */
-  readonly type: string
-  readonly text: string
-  /** Each one behind those that it uses itself. */
-  readonly references: readonly ReferencedSchema[]
 }
 
 type Asks = Pick<RegistryConnection, 'ask'>

@@ -11,13 +11,8 @@ import { FormatError } from './byte-reader.ts'
 import { isInstance, tagOf } from './exact-values.ts'
 import type { PatientRegistry } from './patient-registry.ts'
 import type { Longs } from './plain-values.ts'
-import {
-  type RegisteredSchema,
-  referencedSchemas,
-  type SchemaReference,
-  type SchemaType,
-  schemaOf,
-} from './registered-schema.ts'
+import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+import type { RegisteredSchema, SchemaType } from './schema-kind.ts'
 import { type Decode, InvalidSchemaError, type KindOptions, type SchemaKind, type SchemaWriter } from './schema-kind.ts'
 import { guidHeader, readMark, schemaHeader, withId } from './wire-format.ts'
 

@@ -4,7 +4,21 @@
  */
 import type { ByteReader } from './byte-reader.ts'
 import type { Longs } from './plain-values.ts'
-import type { RegisteredSchema, SchemaType } from './registered-schema.ts'
+
+export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF'
+
+export interface ReferencedSchema {
+  readonly name: string
+  readonly text: string
+}
+
+export interface RegisteredSchema {
+  /** One of SchemaType, or another one that this registry has. */
+  readonly type: string
+  readonly text: string
+  /** In dependency order: a schema follows those that it references. */
+  readonly references: readonly ReferencedSchema[]
+}
 
 export interface KindOptions {
   /** The schema that values are read as. Null: each one as it was written. */

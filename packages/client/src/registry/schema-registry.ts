@@ -12,9 +12,9 @@ import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
 import { PatientRegistry, type RegistryPorts } from './patient-registry.ts'
 import type { Longs } from './plain-values.ts'
-import type { SchemaType } from './registered-schema.ts'
 import { RegistryConnection } from './registry-connection.ts'
 import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts'
+import type { SchemaType } from './schema-kind.ts'
 
 export interface SchemaRegistryOptions {
   /** `http://registry:8081`. Several addresses belong to one registry: the next one is asked when one does not answer. */

@@ -8,7 +8,6 @@
  * | | for Protobuf: the place of the message in its file |
  * | | the value, unless this is a header |
  */
-import type { RecordPart } from '../formats.ts'
 import { ByteReader, FormatError } from './byte-reader.ts'
 import { uuidText } from './value-maker.ts'
 
@@ -16,6 +15,12 @@ const ID = 0
 const GUID = 1
 const GUID_BYTES = 16
 const PREFIX_BYTES = 5
+
+/** The key or the value of a record, with the record's headers. */
+interface RecordPart {
+  readonly part: 'key' | 'value'
+  readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
+}
 
 export interface SchemaMark {
   /** As `readSchema` returns it. */

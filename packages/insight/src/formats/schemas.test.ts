@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base/deferred.ts'
-import type { HttpReply, HttpRequest } from '@ottla/base/network/http-request.ts'
+import type { HttpReply, OutgoingRequest } from '@ottla/base/network/http-request.ts'
 import { NetworkError } from '@ottla/base/network/network.ts'
 import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
@@ -10,8 +10,8 @@ import { Schemas } from './schemas.ts'
 /** `answer` gives the status, or the schema. */
 function open(answer: (path: string) => Promise<number | object>, login: { login?: string; token?: string } = {}) {
   const time = new FakeTime()
-  const asked: HttpRequest[] = []
-  const request = async (one: HttpRequest): Promise<HttpReply> => {
+  const asked: OutgoingRequest[] = []
+  const request = async (one: OutgoingRequest): Promise<HttpReply> => {
     asked.push(one)
     const reply = await answer(one.url.pathname)
     const body = JSON.stringify(reply === 404 ? { error_code: 40403, message: 'Schema not found' } : reply)

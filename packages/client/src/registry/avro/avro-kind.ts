@@ -2,7 +2,7 @@
 import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { plainValues } from '../plain-values.ts'
-import type { RegisteredSchema } from '../registered-schema.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
 import {
   compiled,
   type Decode,

@@ -9,7 +9,7 @@ import { Ajv2019 } from 'ajv/dist/2019.js'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { hasProperties, isInstance, tagOf } from '../exact-values.ts'
-import type { RegisteredSchema } from '../registered-schema.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
 import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 

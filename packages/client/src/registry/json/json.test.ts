@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time/iso-time.ts'
 import { ByteReader } from '../byte-reader.ts'
-import type { RegisteredSchema } from '../registered-schema.ts'
 import { snapshot } from '../registry-format.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
 import { JsonKind } from './json-kind.ts'
 
 function moved(schema: object | boolean, value: unknown): unknown {

@@ -4,7 +4,7 @@
  */
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
-import type { ReferencedSchema } from '../registered-schema.ts'
+import type { ReferencedSchema } from '../schema-kind.ts'
 import { addGoogleTypes, wellKnownText } from './well-known-imports.ts'
 
 export interface ProtobufSchema {

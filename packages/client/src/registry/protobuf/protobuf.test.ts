@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time/iso-time.ts'
 import { ByteReader } from '../byte-reader.ts'
 import type { Longs } from '../plain-values.ts'
-import type { RegisteredSchema } from '../registered-schema.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
 
 const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
