@@ -6,8 +6,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Client, openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import { changeAt, makeTopic, TOPIC, toRecord } from './product-changes.ts'
 import { Service } from './service.ts'
 import { withBroker } from './with-broker.ts'

@@ -2,8 +2,9 @@
  * The data of the examples: the products of a shop change their state, and services read these changes from one topic. This file has
  * the topic, the changes, and their form as records.
  */
-import { createTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
 
 export const TOPIC = 'product-changes'
 const PARTITIONS = 6

@@ -5,9 +5,9 @@
  *     scripts/node26 examples/schemas.ts --registry http://127.0.0.1:8081 [--bootstrap HOST:PORT]
  */
 import { parseArgs } from 'node:util'
-import { Kafka } from '@ottla/client/kafka.ts'
-import { SchemaRegistry } from '@ottla/client/registry/schema-registry.ts'
-import { TypedTopic } from '@ottla/client/typed-topic.ts'
+import { TypedTopic } from '@ottla/client'
+import { Kafka } from '@ottla/client/kafka'
+import { SchemaRegistry } from '@ottla/client/registry'
 import { withBroker } from './with-broker.ts'
 
 export interface Order {

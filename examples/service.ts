@@ -3,10 +3,9 @@
  * take records from it. The committed offsets of its group keep its position while it is stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
+import type { Client } from '@ottla/client'
+import { listGroupOffsets } from '@ottla/client/admin'
+import { type ConsumerRecord, GroupConsumer } from '@ottla/client/consumer'
 import { fromValue, type ProductChange, TOPIC } from './product-changes.ts'
 
 export interface ServiceOptions {

@@ -65,7 +65,7 @@ test('each link of a page leads to a file, and to a heading that is there', () =
 test('each page that source files name is there', () => {
   const sources = files.filter((path) => /\.(ts|js|cjs|sh|py|go|rs|java)$|^scripts\/\w+$/.test(path))
   const missing = sources.flatMap((path) => {
-    const named = [...read(path).matchAll(/\b(?:docs|interop|deploy|packages\/\w+)\/[\w/-]+\.md\b/g)].map(
+    const named = [...read(path).matchAll(/\b(?:docs|tests|deploy|packages\/\w+)\/[\w/-]+\.md\b/g)].map(
       ([page]) => page,
     )
     return named.filter((page) => !pages.includes(page)).map((page) => `${path}: there is no ${page}`)

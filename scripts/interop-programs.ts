@@ -1,8 +1,8 @@
-/** The test programs in interop/ that `npm test` does not run. interop.ts lists and runs them, and its test checks that none is missing. */
+/** The test programs in tests/support/ that `npm test` does not run. interop.ts lists and runs them, and its test checks that none is missing. */
 
 export interface InteropProgram {
   readonly name: string
-  /** The entry point, relative to interop/. */
+  /** The entry point, relative to tests/support/. */
   readonly path: string
   /** Options for Node. */
   readonly nodeFlags?: readonly string[]
@@ -23,13 +23,13 @@ const PARTS = '[NAME…] [--transcript FILE]'
 export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'authorizer-record',
-    path: 'authorizer/record.ts',
+    path: 'compat/authorizer/record.ts',
     summary: 'Records the decisions of Kafka’s authorizer for random ACLs',
     needs: [KAFKA],
   },
   {
     name: 'crash',
-    path: 'crash/main.ts',
+    path: 'chaos/crash/main.ts',
     usage:
       '[--kills 200] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power] [--set NAME=VALUE] [--keep]',
     summary: 'Kills a broker under load, and checks every acknowledged record',
@@ -37,21 +37,21 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'disaster',
-    path: 'objects/disaster-run.ts',
+    path: 'chaos/objects/disaster-run.ts',
     usage: '',
     summary: 'Three brokers lose all disks and metadata; a new cluster attaches the bucket',
     needs: ['etcd', 'kcat', 'SeaweedFS'],
   },
   {
     name: 'diskless',
-    path: 'objects/diskless.ts',
+    path: 'chaos/objects/diskless.ts',
     usage: '[--seconds 60] [--partitions 12] [--megabytes 500]',
     summary: 'Latency, throughput and cost of a diskless topic, then kills and lost disks',
     needs: ['root', 'iproute2', 'iptables', 'etcd'],
   },
   {
     name: 'disks',
-    path: 'disks/run.ts',
+    path: 'chaos/disks/run.ts',
     usage: PARTS,
     summary: 'A broker with a read-only disk, a slow disk, or too many open files',
     needs: ['prlimit', 'root for the read-only part'],
@@ -59,14 +59,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'etcd-scale',
-    path: 'etcd/scale.ts',
+    path: 'chaos/etcd/scale.ts',
     usage: '[--brokers 20] [--partitions 10000] [--heavy 2000]',
     summary: 'The load that a large cluster puts on etcd',
     needs: ['etcd'],
   },
   {
     name: 'faults',
-    path: 'faults/run.ts',
+    path: 'chaos/faults/run.ts',
     usage: '[ottla|kafka] [--minutes 10] [--seed N]',
     summary: 'The client while brokers, connections and group members fail',
     needs: [`${KAFKA} for kafka`],
@@ -74,7 +74,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'faults-memory',
-    path: 'faults/steady-memory.ts',
+    path: 'chaos/faults/steady-memory.ts',
     nodeFlags: ['--expose-gc'],
     usage: '[RECORDS [CODEC]]',
     summary: 'The client’s memory stays flat over 10,000,000 records',
@@ -82,7 +82,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'foreign',
-    path: 'foreign/run.ts',
+    path: 'compat/foreign/run.ts',
     usage: PARTS,
     summary: 'Clients in Java, Go, Rust, Python and JavaScript produce and consume',
     needs: ['each client’s toolchain'],
@@ -90,14 +90,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'groups',
-    path: 'groups/matrix.ts',
+    path: 'compat/groups/matrix.ts',
     usage: '[NAME…]',
     summary: 'Consumer groups with every client, protocol and assignor',
     needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
   },
   {
     name: 'groups-idle',
-    path: 'groups/idle.ts',
+    path: 'compat/groups/idle.ts',
     usage: '[SECONDS]',
     summary: 'Idle groups of all clients never rebalance',
     needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
@@ -105,7 +105,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'groups-long',
-    path: 'groups/long.ts',
+    path: 'compat/groups/long.ts',
     usage: '[SECONDS] [NAME]',
     summary: 'Groups of all clients with changing members, then at rest',
     needs: ['kcat', LIBRDKAFKA],
@@ -113,21 +113,21 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'groups-takeover',
-    path: 'groups/takeover.ts',
+    path: 'compat/groups/takeover.ts',
     usage: '[ottla|kafka] [consumer|classic] [LIVES]',
     summary: 'Where @platformatic/kafka resumes a partition that it takes over',
     needs: [`${KAFKA} for kafka`],
   },
   {
     name: 'growth',
-    path: 'growth/run.ts',
+    path: 'chaos/growth/run.ts',
     usage: '[--megabytes 120] [--throttle 8MB]',
     summary: 'A cluster grows from two brokers to four and shrinks to three, under load',
     needs: ['etcd', LIBRDKAFKA],
   },
   {
     name: 'hosts',
-    path: 'hosts/run.ts',
+    path: 'chaos/hosts/run.ts',
     usage: '[--verbose] [SCENARIO…]',
     summary: 'Host and network failures of a cluster in network namespaces',
     needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
@@ -135,61 +135,61 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'hosts-kafka',
-    path: 'hosts/silent-kafka.ts',
+    path: 'chaos/hosts/unresponsive-kafka.ts',
     summary: 'How long clients wait for an unresponsive leader of Apache Kafka',
     needs: [KAFKA, LIBRDKAFKA],
   },
   {
     name: 'links',
-    path: 'links/run.ts',
+    path: 'compat/links/run.ts',
     usage: '[SECONDS] [ottla] [kills]',
     summary: 'Migrates a cluster under load through a link, and promotes the mirrors',
     needs: [KAFKA, LIBRDKAFKA, VENV],
   },
   {
     name: 'links-guide',
-    path: 'links/guide.ts',
+    path: 'compat/links/guide.ts',
     summary: 'Follows docs/moving.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
     needs: [KAFKA, 'etcd', 'openssl'],
   },
   {
     name: 'links-throughput',
-    path: 'links/throughput.ts',
+    path: 'compat/links/throughput.ts',
     usage: '[GB] [CLASSPATH]',
     summary: 'The throughput of a link, compared with a consumer and MirrorMaker 2',
     needs: [KAFKA],
   },
   {
     name: 'logins',
-    path: 'logins/run.ts',
+    path: 'compat/logins/run.ts',
     usage: '[NAME…]',
     summary: 'Every client authenticates with every SASL mechanism, with and without TLS',
     needs: ['openssl', 'each client’s toolchain'],
   },
   {
     name: 'oracle-acls',
-    path: 'oracle/random-rights.ts',
+    path: 'compat/oracle/random-acls.ts',
     usage: '[--seed N] [--rounds N]',
     summary: 'Compares the responses of Kafka and Ottla under random ACLs',
     needs: [KAFKA],
   },
   {
     name: 'oracle-coverage',
-    path: 'oracle/coverage.ts',
+    path: 'compat/oracle/coverage.ts',
     summary: 'Lists the rules of Kafka that no oracle scenario covers',
     needs: [],
     duration: 'seconds',
   },
   {
     name: 'oracle-record',
-    path: 'oracle/record.ts',
+    path: 'compat/oracle/record.ts',
     usage: '[--new] [API…]',
     summary: 'Records Apache Kafka’s responses for the oracle tests',
     needs: [KAFKA],
   },
   {
     name: 'queues-bullmq',
-    path: 'queues/beside-bullmq.ts',
+    path: 'compat/queues/beside-bullmq.ts',
     usage: '[--seconds 4] [--jobs 200000] [--concurrency 1,50] [--handler-ms 0]',
     summary: 'The throughput and latency of job queues on Ottla, and of BullMQ on Redis',
     needs: ['redis-server'],
@@ -197,14 +197,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'queues-compare',
-    path: 'queues/run.ts',
+    path: 'compat/queues/run.ts',
     usage: '[--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME…]',
     summary: 'The throughput of share groups on Ottla and Kafka, and of RabbitMQ',
     needs: [KAFKA, 'rabbitmq-server'],
   },
   {
     name: 'queues-delayed',
-    path: 'queues/delayed-jobs.ts',
+    path: 'compat/queues/delayed-jobs.ts',
     usage: '[--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]',
     summary: 'Delayed jobs in random order: memory, lateness, and the pause after SIGKILL',
     needs: [],
@@ -212,7 +212,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'queues-kills',
-    path: 'queues/fire.ts',
+    path: 'compat/queues/fire.ts',
     usage: '[--seconds 90] [--seed N]',
     summary: 'A share group while its consumers and brokers are killed',
     needs: [],
@@ -220,7 +220,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'quotas',
-    path: 'quotas/run.ts',
+    path: 'compat/quotas/run.ts',
     usage: '[--seconds 120]',
     summary: 'A producer is throttled to its quota, and another client is not affected',
     needs: [LIBRDKAFKA],
@@ -228,41 +228,41 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 's3',
-    path: 'objects/run.ts',
+    path: 'chaos/objects/run.ts',
     nodeFlags: ['--test'],
     summary: 'The object store tests and a tiered topic on a real S3 server',
     needs: ['versitygw'],
   },
   {
     name: 'schemas',
-    path: 'schemas/run.ts',
+    path: 'compat/schemas/run.ts',
     usage: '[--record] [NAME…]',
     summary: 'Exchanges Avro, JSON and Protobuf records with Confluent’s serializers',
     needs: [VENV, 'PyPI and npm'],
   },
   {
     name: 'secured',
-    path: 'secured/run.ts',
+    path: 'chaos/secured/run.ts',
     summary: 'A cluster with TLS, SASL and ACLs during kills and a change of the CA',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
     duration: '2 to 4 min',
   },
   {
     name: 'secured-migration',
-    path: 'secured/become.ts',
+    path: 'chaos/secured/migration.ts',
     summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
   },
   {
     name: 'tiered',
-    path: 'objects/old-records.ts',
+    path: 'chaos/objects/old-records.ts',
     usage: '[--gigabytes 10] [--local-megabytes 1000]',
     summary: 'Writes and verifies a tiered topic of ten times the local retention, then loses a disk',
     needs: ['etcd', '15 GB of disk space'],
   },
   {
     name: 'tools',
-    path: 'tools/run.ts',
+    path: 'compat/tools/run.ts',
     usage: PARTS,
     summary: 'Apache Kafka’s command-line tools against Ottla',
     needs: [KAFKA],
@@ -270,28 +270,28 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   },
   {
     name: 'transactions',
-    path: 'transactions/run.ts',
+    path: 'compat/transactions/run.ts',
     usage: PARTS,
     summary: 'Transactions of the Java client, librdkafka, Streams, Connect and Spring',
     needs: [KAFKA, VENV],
   },
   {
     name: 'transactions-kills',
-    path: 'transactions/kills.ts',
+    path: 'compat/transactions/kills.ts',
     usage: '[--rounds 20 | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]',
     summary: 'Exactly-once copying while applications, leaders and coordinators are killed',
     needs: ['etcd', 'each client’s toolchain'],
   },
   {
     name: 'upgrade',
-    path: 'upgrade/run.ts',
+    path: 'chaos/upgrade/run.ts',
     usage: 'REVISION',
     summary: 'A rolling upgrade from a Git revision and back, under load',
     needs: ['etcd', LIBRDKAFKA, 'npm'],
   },
   {
     name: 'upgrade-after-crash',
-    path: 'upgrade/after-crash.ts',
+    path: 'chaos/upgrade/after-crash.ts',
     usage: 'REVISION',
     summary: 'An upgrade after a power failure, with a journal and open transactions',
     needs: ['a C compiler', 'npm'],

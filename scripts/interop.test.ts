@@ -5,23 +5,23 @@ import { basename, dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { INTEROP_PROGRAMS } from './interop-programs.ts'
 
-const INTEROP = join(import.meta.dirname, '../interop')
+const TESTS = join(import.meta.dirname, '../tests')
 const IMPORT = /\b(?:from |import ?\(?)'(\.[^']+)'/g
 /** A string that ends with the name of a source file, as the path of a child process does. */
 const FILE_NAME = /['/]([\w-]+\.ts)['`]/g
 
 /** The files that check `import.meta.main`, and those that no other file imports or starts. */
 function entryPoints(): string[] {
-  const paths = globSync('**/*.ts', { cwd: INTEROP, exclude: ['**/node_modules'] })
+  const paths = globSync('**/*.ts', { cwd: TESTS, exclude: ['**/node_modules'] })
   const [imported, started, mains] = [new Set<string>(), new Set<string>(), new Set<string>()]
   for (const path of paths) {
-    const code = readFileSync(join(INTEROP, path), 'utf8').replaceAll(/^\s*(?:\/\*|\*|\/\/).*$/gm, '')
+    const code = readFileSync(join(TESTS, path), 'utf8').replaceAll(/^\s*(?:\/\*|\*|\/\/).*$/gm, '')
     for (const [, target] of code.matchAll(IMPORT)) imported.add(join(dirname(path), target!))
     for (const [, name] of code.replaceAll(/from '.*'/g, '').matchAll(FILE_NAME)) started.add(name!)
     if (code.includes('import.meta.main')) mains.add(path)
   }
   // The folder clients/ has only child processes, some of whose paths are computed.
-  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('clients/'))
+  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/clients/'))
   return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
 }
 
@@ -29,7 +29,7 @@ function interop(...args: string[]) {
   return spawnSync(process.execPath, [join(import.meta.dirname, 'interop.ts'), ...args], { encoding: 'utf8' })
 }
 
-test('the list has each entry point in interop/ once, under a unique name, and nothing else', () => {
+test('the list has each entry point in tests/ once, under a unique name, and nothing else', () => {
   assert.deepEqual(INTEROP_PROGRAMS.map(({ path }) => path).toSorted(), entryPoints().toSorted())
   assert.equal(new Set(INTEROP_PROGRAMS.map(({ name }) => name)).size, INTEROP_PROGRAMS.length)
 })

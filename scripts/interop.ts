@@ -14,7 +14,7 @@ function describe({ name, summary, needs, duration, usage }: InteropProgram): st
 }
 
 function run({ path, nodeFlags = [] }: InteropProgram, args: readonly string[]): void {
-  const file = fileURLToPath(new URL(`../interop/${path}`, import.meta.url))
+  const file = fileURLToPath(new URL(`../tests/${path}`, import.meta.url))
   process.execve!(process.execPath, [process.execPath, ...nodeFlags, file, ...args])
 }
 
@@ -22,7 +22,7 @@ const [name, ...args] = process.argv.slice(2)
 const program = INTEROP_PROGRAMS.find((one) => one.name === name)
 if (program !== undefined) run(program, args)
 else if (name === undefined || name === '--help' || name === '-h') {
-  console.log('Usage: npm run interop -- NAME [ARGUMENT…]    Details: interop/README.md\n')
+  console.log('Usage: npm run interop -- NAME [ARGUMENT…]    Details: tests/README.md\n')
   console.log(INTEROP_PROGRAMS.map(describe).join('\n'))
 } else {
   const names = INTEROP_PROGRAMS.map((one) => one.name).join(', ')

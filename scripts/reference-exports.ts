@@ -51,9 +51,10 @@ export class Declarations {
     this.#units = new Map(units.map((unit) => [unit.path, unit]))
   }
 
-  /** Overloads of a function are one export. */
+  /** Ordered by the declaring file. Overloads of a function are one export. */
   exportsOf(path: string): Export[] {
-    return [...new Map(this.#exports(this.#unitAt(path)).map((one) => [one.name, one])).values()]
+    const byName = new Map(this.#exports(this.#unitAt(path)).map((one) => [one.name, one]))
+    return [...byName.values()].sort((left, right) => left.unit.path.localeCompare(right.unit.path, 'en'))
   }
 
   /** What a name means in a file, which declares or imports it; null if it comes from elsewhere. */
@@ -62,7 +63,9 @@ export class Declarations {
     if (own !== null) return own
     const through = importsOf(unit).find(({ node }) => new RegExp(`\\b${name}\\b`).test(node.parent.getText()))
     const from = through === undefined ? null : ownPath(unit, through.specifier)
-    return from === null ? null : this.find(this.#unitAt(from), name)
+    if (from !== null) return this.find(this.#unitAt(from), name)
+    const wildcards = statementsOf(unit).filter((statement) => statement.getText().startsWith('export * '))
+    return wildcards.flatMap((one) => this.#exportedAgain(unit, one)).find((one) => one.name === name) ?? null
   }
 
   #exports(unit: SourceUnit): Export[] {

@@ -11,7 +11,7 @@ const compilerOptions = { module: 'nodenext', noEmit: true, allowImportingTsExte
 
 const FILES = {
   'tsconfig.json': JSON.stringify({ compilerOptions, include: ['packages/*/src/**/*.ts'] }),
-  'packages/ottla/src/index.ts': "export * from '@ottla/client/all.ts'",
+  'packages/ottla/src/index.ts': "export * from '../../client/src/all.ts'",
   'packages/ottla/src/broker.ts': '',
   'packages/ottla/src/registry.ts': '',
   'packages/testing/src/index.ts': '',

@@ -67,7 +67,7 @@ const PAGES: readonly Page[] = [
     title: 'Schema registry',
     about: 'How to use it: [client.md](../client.md#schemas-in-a-registry).',
     module: 'ottla/registry',
-    holds: ['packages/client/src/registry/'],
+    holds: ['packages/client/src/registry/', 'packages/schemas/'],
   },
   {
     file: 'administration.md',
@@ -90,7 +90,7 @@ const PAGES: readonly Page[] = [
     title: 'Brokers',
     about: 'Brokers in the process of a program. For tests see [testing.md](../testing.md).',
     module: 'ottla/broker',
-    holds: ['packages/broker/'],
+    holds: ['packages/broker/', 'packages/storage/', 'packages/metadata/'],
   },
   {
     file: 'testing.md',

@@ -30,7 +30,7 @@ const BUILD: Job = {
 /** Each test would install what it needs, but one run of apt-get is faster, and disturbs no test that depends on time. */
 const INSTALL: Job = {
   name: 'Debian packages',
-  command: [process.execPath, '--eval', "require('./interop/debian.ts').installTestPackages()"],
+  command: [process.execPath, '--eval', "require('./tests/support/debian.ts').installTestPackages()"],
   cores: 1,
 }
 

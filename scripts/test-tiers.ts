@@ -2,7 +2,7 @@
  * Assigns each `*.test.ts` to a tier, and to a process of that tier. run-tests.ts runs them.
  *
  * A file that an entry names by its path belongs to that entry, even if a pattern of another entry matches it. So a new test of a
- * package is a unit test, and a new test of interop is an end-to-end test, until it is named here.
+ * package is a unit test, and a new test in tests/ is an end-to-end test, until it is named here.
  *
  * Loading the code takes longer than the tests of most files, so files share processes. Which ones do is fixed here and does not depend
  * on the number of cores. Within a tier, processes start in the order of the entries: put long ones first.
@@ -39,14 +39,17 @@ function within(folder: string, ...names: readonly string[]): string[] {
 export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // No child process and no other host, which test-hermetic.ts enforces.
   unit: [
-    { name: 'client', files: ['packages/client/src/**/*'] },
-    { name: 'broker: log', files: [`${BROKER}/{log,testing}/**/*`] },
-    { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share}/**/*`] },
+    { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
+    { name: 'storage', files: ['packages/storage/src/**/*', `${BROKER}/testing/**/*`] },
+    { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share-partition}/**/*`] },
     { name: 'broker: whole', files: [`${BROKER}/*`, `${BROKER}/{integration,lifecycle}/*`] },
-    { name: 'broker: partitions, metadata', files: [`${BROKER}/{partition,metadata}/**/*`] },
+    {
+      name: 'broker: partitions, metadata',
+      files: [`${BROKER}/{partition,cluster}/**/*`, 'packages/metadata/src/**/*'],
+    },
     {
       name: 'broker: requests',
-      files: [`${BROKER}/!(log|testing|coordinator|share|partition|metadata|integration|lifecycle)/**/*`],
+      files: [`${BROKER}/!(testing|coordinator|share-partition|partition|cluster|integration|lifecycle)/**/*`],
     },
     { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,service,insight,console,nestjs}/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
@@ -58,50 +61,42 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [
         'packages/bench/src/**/*',
         'scripts/*',
-        ...within(
-          'interop',
-          'authorizer/authorizer',
-          'faults/ledger',
-          'foreign/said',
-          'growth/snapshot',
-          'hosts/tally',
-        ),
-        ...within('interop', 'hosts/verdict', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
-        ...within('interop', 'production', 'queues/queue-ledger', 'same-lines', 'schemas/recorded', 'sync-trace'),
-        ...within('interop', 'tools/tool-output', 'transcript', 'debian'),
+        ...within('tests/compat', 'authorizer/authorizer', 'foreign/said'),
+        ...within('tests/chaos', 'faults/ledger', 'growth/snapshot', 'hosts/tally'),
+        'tests/chaos/hosts/verdict',
+        ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
+        'tests/e2e/production',
+        ...within('tests/compat', 'queues/queue-ledger', 'same-lines', 'schemas/recorded', 'sync-trace'),
+        'tests/compat/tools/tool-output',
+        ...within('tests/support', 'transcript', 'debian'),
       ],
     },
   ],
   // Real processes, sockets and time. Needs only Node, a shell and git.
   e2e: [
-    { files: ['interop/oracle/oracle'], cores: 0.4 },
-    { name: 'commands', files: ['interop/cli-*'], cores: 0.5 },
+    { files: ['tests/compat/oracle/oracle'], cores: 0.4 },
+    { name: 'commands', files: ['tests/e2e/cli/*'], cores: 0.5 },
     {
       name: 'clusters of processes',
       files: [
         ...within('packages/server/src', 'supervisor/supervisor', 'host/service-host'),
-        ...within('interop', 'several-brokers', 'growth/execution'),
+        'tests/e2e/several-brokers',
+        'tests/chaos/growth/execution',
       ],
       cores: 0.6,
     },
     { name: 'test clusters', files: ['packages/testing/src/*'], cores: 0.5 },
     {
       name: 'examples',
-      files: ['examples/*', ...within('interop', 'example-programs', 'job-queue', 'share-consumer')],
+      files: ['examples/*', ...within('tests/e2e', 'example-programs', 'job-queue', 'share-consumer')],
       cores: 0.4,
     },
     {
       name: 'broker processes',
-      files: within(
-        'interop',
-        'compaction',
-        'limits',
-        'tiered',
-        'full-disk',
-        'full-object-store',
-        'crash/lanes',
-        'start-modules',
-      ),
+      files: [
+        ...within('tests/e2e', 'compaction', 'limits', 'tiered', 'full-disk', 'full-object-store', 'start-modules'),
+        'tests/chaos/crash/lanes',
+      ],
       cores: 0.8,
     },
     {
@@ -120,7 +115,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       name: 'scripts',
       files: within('scripts', 'console-schemas', 'docs', 'interop', 'reference', 'run-tests', 'tidy'),
     },
-    { files: ['interop/**/!(cli-*)'] },
+    { files: ['tests/e2e/*', 'tests/{compat,chaos,support}/**/*'] },
   ],
   // Seeded faults in simulated time.
   simulation: [
@@ -129,47 +124,60 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
     { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
     { files: ['packages/cli/src/link-promotion'] },
-    { name: 'log crashes', files: within(BROKER, 'testing/log-crash/seed-run', 'log/recovery/crash') },
+    {
+      name: 'log crashes',
+      files: ['packages/broker/src/testing/log-crash/seed-run', 'packages/storage/src/recovery/crash'],
+    },
   ],
-  // Needs other programs (interop/debian.ts), or the npm registry.
+  // Needs other programs (tests/support/debian.ts), or the npm registry.
   compat: [
-    { files: ['interop/groups'], cores: 1.2 },
-    { files: ['interop/etcd/cluster-faults'], cores: 0.4 },
-    { name: 'etcd: store', files: within('interop/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
+    { files: ['tests/compat/groups/groups'], cores: 1.2 },
+    { files: ['tests/chaos/etcd/cluster-faults'], cores: 0.4 },
+    { name: 'etcd: store', files: within('tests/chaos/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
     {
       name: 'etcd: brokers',
-      files: within('interop', 'etcd/broker', 'etcd/cluster', 'growth/growth', 'secrets'),
+      files: [...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'growth/growth'), 'tests/compat/secrets'],
       cores: 0.5,
     },
-    { files: within('interop', 'console', 'package') },
+    { files: within('tests/compat', 'console', 'package') },
     {
       name: 'kills',
-      files: within('interop', 'crash', 'secured/secured', 'transactions/kills'),
+      files: [...within('tests/chaos', 'crash/crash', 'secured/secured'), 'tests/compat/transactions/kills'],
       cores: 0.8,
     },
     {
       name: 'other clients',
       files: [
-        ...within('interop', 'logins/logins', 'nearest-replica', 'new-topics', 'oauth', 'sasl', 'share-groups', 'tls'),
-        ...within('interop/transactions', 'ottla-client', 'transactions'),
+        ...within(
+          'tests/compat',
+          'logins/logins',
+          'nearest-replica',
+          'new-topics',
+          'oauth',
+          'sasl',
+          'share-groups',
+          'tls',
+        ),
+        ...within('tests/compat/transactions', 'ottla-client', 'transactions'),
       ],
       cores: 0.4,
     },
     {
       name: 'other tools',
       files: [
-        ...within('interop', 'cli-top', 'container', 'hosts/hosts', 'key-stores', 'kubernetes', 'monitoring', 'sync'),
+        ...within('tests/compat', 'cli-top', 'container', 'key-stores', 'kubernetes', 'monitoring', 'sync'),
+        'tests/chaos/hosts/hosts',
         'packages/bench/src/generators',
       ],
       cores: 0.6,
     },
-    { files: within('interop', 'round-trip', 'manual-languages') },
+    { files: within('tests/compat', 'round-trip', 'manual-languages') },
   ],
 }
 
 export const TIER_NAMES = Object.keys(TIERS) as TierName[]
 
-/** All test files, relative to the root. Those of examples/programs are examples, which interop/example-programs.test.ts runs. */
+/** All test files, relative to the root. Those of examples/programs are examples, which tests/e2e/example-programs.test.ts runs. */
 export function testFiles(): string[] {
   const exclude = (path: string): boolean => /(^|\/)node_modules$|^examples\/programs$/.test(path)
   return globSync('**/*.test.ts', { cwd: ROOT, exclude }).toSorted()

@@ -8,7 +8,7 @@ import { descendants, type Finding, finding, type SourceUnit } from './tidy-sour
 const MAY_USE_ANY = ['packages/protocol/src/codec.ts']
 
 /** Programs that run once in a process of their own. */
-const MAY_HOLD_STATE = ['interop/', 'packages/bench/', 'scripts/']
+const MAY_HOLD_STATE = ['tests/', 'packages/bench/', 'scripts/']
 
 const MUTATING_METHODS = new Set([
   ...['push', 'pop', 'shift', 'unshift', 'splice', 'sort', 'reverse', 'copyWithin', 'fill'],

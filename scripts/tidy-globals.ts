@@ -9,7 +9,7 @@ import { descendants, type Finding, finding, type SourceUnit } from './tidy-sour
 const LATER_GLOBALS = new Set(['DisposableStack', 'SuppressedError', 'Float16Array', 'URLPattern'])
 
 /** Only Node 26 runs these. */
-const NOT_PACKED = ['packages/bench/', 'packages/simulator/', 'interop/', 'examples/', 'scripts/']
+const NOT_PACKED = ['packages/bench/', 'packages/simulator/', 'tests/', 'examples/', 'scripts/']
 
 export function globalFindings(units: readonly SourceUnit[]): Finding[] {
   const packed = units.filter(({ path, isTest }) => !isTest && !NOT_PACKED.some((folder) => path.startsWith(folder)))

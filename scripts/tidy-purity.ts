@@ -7,7 +7,7 @@ import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, importsOf, isErased, type SourceUnit } from './tidy-source.ts'
 
 /** These folders may use everything. */
-const EXEMPT = ['packages/base/', 'packages/bench/', 'interop/', 'examples/', 'scripts/']
+const EXEMPT = ['packages/base/', 'packages/bench/', 'tests/', 'examples/', 'scripts/']
 
 const BANNED_GLOBALS = new Set([
   ...['Date', 'performance', 'FinalizationRegistry', 'WeakRef', 'crypto', 'process', 'fetch', 'WebSocket', 'Worker'],
@@ -44,7 +44,7 @@ const BANNED_MODULES = new Set([
     'node:perf_hooks',
   ],
   ...['node:process', 'node:os', 'node:events', 'node:async_hooks', 'node:sqlite', '@grpc/grpc-js'],
-  // It takes a random seed. Tests get it with the seeds of packages/base/src/seeds.ts.
+  // It takes a random seed. Tests get it with the seeds of packages/base/src/testing/seeds.ts.
   'fast-check',
 ])
 
@@ -58,8 +58,8 @@ const PARTLY_FREE: Readonly<Record<string, RegExp>> = {
 /** The files that may use a banned name. */
 const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   // Each metadata store is a port of its own.
-  'packages/broker/src/metadata/store/sqlite-store.ts': ['node:sqlite'],
-  'packages/broker/src/metadata/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
+  'packages/metadata/src/store/sqlite-store.ts': ['node:sqlite'],
+  'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // These files read the arguments, handle signals and set the exit code.
   'packages/server/src/main.ts': ['process'],
   'packages/server/src/start-arguments.ts': ['process'],

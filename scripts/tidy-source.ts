@@ -3,6 +3,7 @@
  * stable yet, so package.json has an exact version of TypeScript.
  */
 import { dirname, join, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { type Node, type SourceFile, SyntaxKind } from 'typescript/unstable/ast'
 import { API } from 'typescript/unstable/sync'
 
@@ -133,9 +134,9 @@ function asLiteral(node: Node | undefined): Literal | undefined {
   return isText ? (node as Literal) : undefined
 }
 
-/** The path of an imported file in this repository; null for a module of Node or npm. */
+/** The path of an imported file in this repository; null for a module of Node or npm. Throws for an entry point that does not exist. */
 export function ownPath(unit: SourceUnit, specifier: string): string | null {
   if (specifier.startsWith('.')) return join(dirname(unit.path), specifier).replaceAll('\\', '/')
-  const [, packageName, file] = /^@ottla\/([^/]+)\/(.+)$/.exec(specifier) ?? []
-  return packageName === undefined ? null : `packages/${packageName}/src/${file}`
+  if (!specifier.startsWith('@ottla/')) return null
+  return relative(dirname(import.meta.dirname), fileURLToPath(import.meta.resolve(specifier))).replaceAll('\\', '/')
 }

@@ -10,7 +10,7 @@ import { parseProject } from './tidy-source.ts'
 
 const CONFIG = JSON.stringify({
   compilerOptions: { module: 'nodenext', noEmit: true, allowImportingTsExtensions: true, types: [], noLib: true },
-  include: ['packages/*/src/**/*.ts', 'interop/**/*.ts', 'scripts/*.ts'],
+  include: ['packages/*/src/**/*.ts', 'tests/**/*.ts', 'scripts/*.ts'],
 })
 
 const base = mkdtempSync(join(realpathSync(tmpdir()), 'ottla-tidy-'))
@@ -42,38 +42,30 @@ function broken(path: string, text: string): string[] {
 describe('layers', () => {
   /** Each is an import that must not be there. */
   const forbidden: [string, string][] = [
-    ['packages/base/src/a.ts', '@ottla/protocol/b.ts'],
-    ['packages/base/src/a.ts', './time/b.ts'],
+    ['packages/base/src/a.ts', '@ottla/protocol'],
     ['packages/base/src/disk/a.ts', '../network/b.ts'],
-    ['packages/protocol/src/a.ts', '@ottla/client/b.ts'],
-    ['packages/protocol/src/a.ts', '../../broker/src/b.ts'],
-    ['packages/client/src/a.ts', '@ottla/broker/b.ts'],
-    ['packages/cli/src/a.ts', '@ottla/protocol/b.ts'],
-    ['packages/cli/src/a.ts', '@ottla/broker/b.ts'],
-    ['packages/broker/src/partition/a.ts', '@ottla/client/producer/b.ts'],
-    ['packages/broker/src/log/a.ts', '@ottla/client/connection.ts'],
-    ['packages/broker/src/partition/a.ts', '@ottla/client/fake-broker.ts'],
-    ['packages/broker/src/partition/a.test.ts', '@ottla/client/metadata.ts'],
-    ['packages/broker/src/handlers/a.ts', '@ottla/client/connection.ts'],
-    ['packages/broker/src/broker.ts', '@ottla/bench/b.ts'],
-    ['packages/broker/src/broker.ts', '@ottla/console/b.ts'],
-    ['packages/broker/src/broker.ts', '@ottla/server/b.ts'],
-    ['packages/bench/src/a.ts', '../../../interop/data.ts'],
-    ['packages/broker/src/log/a.ts', '../metadata/b.ts'],
-    ['packages/broker/src/log/a.ts', '../partition/b.ts'],
+    ['packages/protocol/src/a.ts', '@ottla/client'],
+    ['packages/protocol/src/a.ts', '../../base/src/b.ts'],
+    ['packages/client/src/a.ts', '@ottla/broker'],
+    ['packages/storage/src/a.ts', '@ottla/metadata'],
+    ['packages/storage/src/segment/a.ts', '../recovery/b.ts'],
+    ['packages/metadata/src/store/a.ts', '../image/b.ts'],
+    ['packages/cli/src/a.ts', '@ottla/protocol'],
+    ['packages/broker/src/a.ts', '@ottla/insight/cluster'],
+    ['packages/broker/src/a.ts', '@ottla/base/testing/fake-time.ts'],
+    ['packages/broker/src/a.ts', './testing/b.ts'],
+    ['packages/broker/src/coordinator/group/a.ts', './testing/b.ts'],
+    ['packages/broker/src/a.test.ts', '../../bench/src/b.ts'],
+    ['packages/broker/src/a.test.ts', '../../../tests/support/b.ts'],
+    ['packages/broker/src/handlers/a.ts', '@ottla/client/connection'],
     ['packages/broker/src/partition/a.ts', '../coordinator/b.ts'],
     ['packages/broker/src/coordinator/group/a.ts', '../../handlers/b.ts'],
-    ['packages/broker/src/handlers/a.ts', '../network/b.ts'],
-    ['packages/broker/src/network/a.ts', '../admin/b.ts'],
-    ['packages/broker/src/metadata/image/metadata-image.ts', './image-builder.ts'],
-    ['packages/broker/src/metadata/image/a.ts', '../controller/b.ts'],
-    ['packages/broker/src/partition/leader/a.ts', '../partition.ts'],
-    ['packages/broker/src/handlers/fetch/a.ts', '../01-fetch.ts'],
-    ['packages/broker/src/config/a.ts', '../log/b.ts'],
+    ['packages/broker/src/network/a.ts', '../metrics/b.ts'],
+    ['packages/broker/src/cluster/controller/a.ts', '../membership/b.ts'],
     ['packages/broker/src/handlers/a.ts', '../broker.ts'],
-    ['packages/broker/src/utils/a.ts', '../log/b.ts'],
-    ['packages/broker/src/handlers/a.ts', '../utils/b.ts'],
-    ['packages/unknown/src/a.ts', '@ottla/base/b.ts'],
+    ['packages/broker/src/utils/a.ts', '../config/b.ts'],
+    ['packages/bench/src/a.ts', '../../../tests/e2e/b.ts'],
+    ['packages/unknown/src/a.ts', '@ottla/base'],
   ]
   for (const [path, specifier] of forbidden) {
     test(`${path} may not import ${specifier}`, () => {
@@ -84,25 +76,20 @@ describe('layers', () => {
   const allowed: [string, string][] = [
     ['packages/base/src/disk/a.ts', '../time/b.ts'],
     ['packages/base/src/disk/a.ts', '../b.ts'],
-    ['packages/protocol/src/a.ts', '@ottla/base/b.ts'],
-    ['packages/client/src/a.ts', '@ottla/protocol/b.ts'],
-    ['packages/cli/src/commands/a.ts', '@ottla/client/b.ts'],
-    ['packages/broker/src/partition/a.ts', '@ottla/client/connection.ts'],
-    ['packages/broker/src/partition/a.test.ts', '@ottla/client/fake-broker.ts'],
-    ['packages/broker/src/partition/a.ts', '../log/b.ts'],
-    ['packages/broker/src/log/a.ts', '../metadata/image/metadata-image.ts'],
-    ['packages/broker/src/log/a.ts', './b.ts'],
-    ['packages/broker/src/metadata/controller/a.ts', '../image/b.ts'],
-    ['packages/broker/src/partition/partitions.ts', './upkeep/b.ts'],
-    ['packages/broker/src/partition/leader/a.test.ts', '../partition.ts'],
-    ['packages/broker/src/security/a.ts', '../config.ts'],
-    ['packages/broker/src/config/a.ts', '../metadata/image/metadata-image.ts'],
-    ['packages/broker/src/broker.ts', './network/b.ts'],
-    ['packages/server/src/main.ts', '@ottla/broker/broker.ts'],
-    ['packages/bench/src/a.ts', '@ottla/broker/broker.ts'],
-    ['packages/bench/src/a.ts', '../../../interop/apache-kafka.ts'],
-    ['interop/a.ts', '@ottla/broker/broker.ts'],
+    ['packages/protocol/src/a.ts', '@ottla/base'],
+    ['packages/client/src/a.ts', '@ottla/protocol/records'],
     ['packages/client/src/a.ts', 'node:buffer'],
+    ['packages/client/src/a.test.ts', '@ottla/broker'],
+    ['packages/testing/src/a.ts', '@ottla/broker'],
+    ['packages/broker/src/partition/a.ts', '@ottla/client/connection'],
+    ['packages/broker/src/partition/a.ts', '@ottla/storage'],
+    ['packages/broker/src/partition/a.test.ts', '@ottla/client/testing/fake-broker.ts'],
+    ['packages/broker/src/testing/a.ts', '../handlers/b.ts'],
+    ['packages/broker/src/partition/partitions.ts', './maintenance/b.ts'],
+    ['packages/broker/src/security/a.ts', '../config.ts'],
+    ['packages/broker/src/broker.ts', './network/b.ts'],
+    ['packages/bench/src/a.ts', '../../../tests/support/b.ts'],
+    ['tests/e2e/a.ts', '@ottla/broker/testing/raw-client.ts'],
   ]
   for (const [path, specifier] of allowed) {
     test(`${path} may import ${specifier}`, () => {
@@ -112,13 +99,13 @@ describe('layers', () => {
 
   test('every way to name a module counts', () => {
     const text = [
-      "import type { A } from '@ottla/broker/a.ts'",
-      "export * from '@ottla/broker/b.ts'",
-      "type C = import('@ottla/broker/c.ts').C",
-      "const d = await import('@ottla/broker/d.ts')",
-      "import '@ottla/broker/e.ts'",
-      "// import '@ottla/broker/f.ts'",
-      'const g = "import \'@ottla/broker/g.ts\'"',
+      "import type { A } from '@ottla/broker'",
+      "export * from '@ottla/broker'",
+      "type C = import('@ottla/broker').C",
+      "const d = await import('@ottla/broker')",
+      "import '@ottla/broker'",
+      "// import '@ottla/broker'",
+      'const g = "import \'@ottla/broker\'"',
     ]
     const lines = broken('packages/client/src/a.ts', text.join('\n'))
     assert.deepEqual(lines, ['1 layers', '2 layers', '3 layers', '4 layers', '5 layers'])
@@ -147,10 +134,14 @@ describe('layers', () => {
 
   test('a circle through two packages is found', () => {
     const files = {
-      'packages/base/src/a.ts': "import type { B } from '@ottla/protocol/b.ts'\n",
-      'packages/protocol/src/b.ts': "import type { A } from '@ottla/base/a.ts'\n",
+      'packages/base/src/a.ts': "import type { B } from '../../protocol/src/b.ts'\n",
+      'packages/protocol/src/b.ts': "import type { A } from '../../base/src/a.ts'\n",
     }
-    assert.deepEqual(findingsOf(files), ['packages/base/src/a.ts:1 layers', 'packages/protocol/src/b.ts:1 cycle'])
+    assert.deepEqual(findingsOf(files), [
+      'packages/base/src/a.ts:1 layers',
+      'packages/protocol/src/b.ts:1 layers',
+      'packages/protocol/src/b.ts:1 cycle',
+    ])
   })
 })
 
@@ -189,9 +180,9 @@ describe('purity', () => {
   ]
   for (const text of impure) {
     test(`${text} is refused outside base`, () => {
-      assert.deepEqual(new Set(broken('packages/broker/src/log/a.ts', text)), new Set(['1 purity']))
+      assert.deepEqual(new Set(broken('packages/storage/src/a.ts', text)), new Set(['1 purity']))
       assert.deepEqual(broken('packages/base/src/a.ts', text), [])
-      assert.deepEqual(broken('interop/a.ts', text), [])
+      assert.deepEqual(broken('tests/a.ts', text), [])
     })
   }
 
@@ -209,17 +200,17 @@ describe('purity', () => {
     'interface Clock { performance(): number; Date: string }',
   ]
   for (const text of pure) {
-    test(`${text} is fine everywhere`, () => assert.deepEqual(broken('packages/broker/src/log/a.ts', text), []))
+    test(`${text} is fine everywhere`, () => assert.deepEqual(broken('packages/storage/src/a.ts', text), []))
   }
 
   test('tests may reach the real system, but not the real time', () => {
     const text = "import fs from 'node:fs'\nimport net from 'node:net'\nprocess.pid\nsetTimeout(f, 1)\nDate.now()\n"
-    assert.deepEqual(broken('packages/broker/src/log/a.test.ts', text), ['4 purity', '5 purity'])
+    assert.deepEqual(broken('packages/storage/src/a.test.ts', text), ['4 purity', '5 purity'])
   })
 
   test('an adapter may use what it is for, and nothing else', () => {
     const text = "import { DatabaseSync } from 'node:sqlite'\nimport fs from 'node:fs'\n"
-    assert.deepEqual(broken('packages/broker/src/metadata/store/sqlite-store.ts', text), ['2 purity'])
+    assert.deepEqual(broken('packages/metadata/src/store/sqlite-store.ts', text), ['2 purity'])
     assert.deepEqual(broken('packages/server/src/main.ts', 'process.exitCode = 1\n'), [])
     assert.deepEqual(broken('packages/broker/src/broker.ts', 'process.exitCode = 1\n'), ['1 purity'])
   })

@@ -7,6 +7,7 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { referenceFindings } from './reference.ts'
 import { bindingFindings } from './tidy-bindings.ts'
+import { cycleFindings } from './tidy-cycles.ts'
 import { globalFindings } from './tidy-globals.ts'
 import { layerFindings } from './tidy-layers.ts'
 import { purityFindings } from './tidy-purity.ts'
@@ -14,7 +15,9 @@ import { sizeReport } from './tidy-sizes.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
 
 export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
-  const findings = [layerFindings, purityFindings, bindingFindings, globalFindings].flatMap((rule) => rule(units))
+  const findings = [layerFindings, cycleFindings, purityFindings, bindingFindings, globalFindings].flatMap((rule) =>
+    rule(units),
+  )
   return [...findings, ...sizeReport(units).findings].sort(
     (left, right) => left.path.localeCompare(right.path) || left.line - right.line,
   )

@@ -10,7 +10,7 @@
  * them would double the memory that Node needs for the text of a file.
  */
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { minifySync } from 'rolldown/utils'
 import { build, type InlineConfig, type Rolldown } from 'tsdown'
@@ -30,6 +30,8 @@ const PUBLIC = {
 }
 const BROKER = join(SOURCES, 'broker/src/')
 const SERVER = join(SOURCES, 'server/src/')
+const STORAGE = join(SOURCES, 'storage/src/')
+const SERVER_SIDE = [SERVER, BROKER, STORAGE, join(SOURCES, 'metadata/src/')]
 const PAGES = join(SOURCES, 'console/src/pages')
 const STACK = join(SOURCES, 'ottla/src/async-disposable-stack.ts')
 const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
@@ -48,6 +50,41 @@ const threadModules: Rolldown.Plugin = {
       return { code: code.replaceAll(THREAD_MODULE, "new URL('./$1.cjs', import.meta.url)"), map: null }
     },
   },
+}
+
+const ENTRY_IMPORT = /^(import|export) \{([^}]*)\} from '(@ottla\/[^']+)'$/gm
+const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
+
+/**
+ * Replaces imports of a package's `index.ts` with imports of the files that it re-exports. Otherwise each chunk that needs one function
+ * of an entry point would depend on all of its files.
+ */
+const directImports: Rolldown.Plugin = {
+  name: 'direct-imports',
+  transform: {
+    filter: { code: /from '@ottla\// },
+    handler: (code) => ({
+      code: code.replaceAll(ENTRY_IMPORT, (statement, keyword: string, list: string, specifier: string) => {
+        const entry = fileURLToPath(import.meta.resolve(specifier))
+        if (basename(entry) !== 'index.ts') return statement
+        const values = namesOf(list).filter((name) => !name.startsWith('type '))
+        return values.map((name) => `${keyword} { ${name} } from ${JSON.stringify(sourceOf(name, entry))}`).join('\n')
+      }),
+      map: null,
+    }),
+  },
+}
+
+function namesOf(list: string): string[] {
+  return list.split(',').flatMap((name) => name.trim() || [])
+}
+
+/** The file from which the entry point re-exports a name, which may have an alias. */
+function sourceOf(name: string, entry: string): string {
+  const exports = [...readFileSync(entry, 'utf8').matchAll(RE_EXPORT)]
+  const named = exports.find(([, list]) => list !== undefined && namesOf(list).includes(name.split(' ')[0]!))
+  const found = named ?? exports.find(([, list]) => list === undefined)
+  return found === undefined ? entry : join(dirname(entry), found[2]!)
 }
 
 /** These modules of Node take long to load, and a client needs none of them. Node 22 also warns of the first. */
@@ -116,10 +153,15 @@ function readOnce(code: string, [line, name, source]: RegExpExecArray, index: nu
 
 /** What every start of a broker loads, with all that these files import. */
 const START_COMMAND = join(SERVER, 'start-command.ts')
-const STARTED = [COMMAND.start, START_COMMAND, join(BROKER, 'broker.ts'), join(BROKER, 'log/journal/journal.ts')]
+const STARTED = [
+  COMMAND.start,
+  START_COMMAND,
+  join(BROKER, 'broker.ts'),
+  join(SOURCES, 'storage/src/journal/journal.ts'),
+]
 
 /** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
-const STORE_THREAD = join(BROKER, 'metadata/store/shared/store-thread.ts')
+const STORE_THREAD = join(SOURCES, 'metadata/src/store/thread/store-thread.ts')
 
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
@@ -130,11 +172,11 @@ const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },
-  { name: 'base', entries: STARTED, holds: (id: string) => !id.startsWith(BROKER) && !id.startsWith(SERVER) },
+  { name: 'base', entries: STARTED, holds: (id: string) => !SERVER_SIDE.some((folder) => id.startsWith(folder)) },
   {
     name: 'log',
     entries: STARTED,
-    holds: (id: string) => id.startsWith(join(BROKER, 'log/')) || id === INSPECTION_JOB,
+    holds: (id: string) => id.startsWith(STORAGE) || id === INSPECTION_JOB,
   },
   { name: 'start-command', entries: [START_COMMAND], holds: () => true },
   { name: 'broker-core', entries: STARTED, holds: () => true },
@@ -244,7 +286,7 @@ async function main(): Promise<void> {
     ...COMMON,
     entry: { ...PUBLIC, ...COMMAND, 'code-cache': join(SOURCES, 'ottla/src/code-cache.ts') },
     dts: false,
-    plugins: [threadModules, nodeModules, importsOnce, smallPackages, licenses],
+    plugins: [directImports, threadModules, nodeModules, importsOnce, smallPackages, licenses],
     deps: { onlyBundle: false },
     outputOptions: {
       comments: false,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type OffsetRange, OffsetSet } from './offset-set.ts'
 import { seededRandom } from './random.ts'
-import { eachSeed } from './seeds.ts'
+import { eachSeed } from './testing/seeds.ts'
 
 const SIZE = 6_000
 /** Beyond 32 bits. */

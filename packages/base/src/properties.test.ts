@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from './fast-check.ts'
 import { parseProperties } from './properties.ts'
+import * as fc from './testing/fast-check.ts'
 
 const pairs = (text: string) => parseProperties(text).map(({ key, value }) => [key, value])
 

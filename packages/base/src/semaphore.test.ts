@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
 import { Semaphore } from './semaphore.ts'
+import { FakeTime } from './testing/fake-time.ts'
 
 test('no more callers than permits get through, and the others follow in order', async () => {
   const time = new FakeTime()

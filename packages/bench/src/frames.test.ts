@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { decodeRequestBody, decodeResponse, encodeResponse, Reader, readRequestHeader } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { Reader } from '@ottla/protocol/bytes.ts'
-import { decodeRequestBody, decodeResponse, encodeResponse, readRequestHeader } from '@ottla/protocol/frame.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
+import { readRecords } from '@ottla/protocol/records'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from './frames.ts'
 
 const topic = 'bench-7'

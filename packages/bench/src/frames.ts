@@ -5,11 +5,11 @@
  * A position is found by encoding a message twice, with 0 and with 1 in the field. The only byte that differs is the last
  * byte of the field.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import { encodeRequest, encodeResponse } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { encodeRequest, encodeResponse } from '@ottla/protocol/frame.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 
 export interface ProduceFrameOptions {
   readonly topic: string

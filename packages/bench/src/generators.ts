@@ -2,9 +2,9 @@
  * Compiles the load generators, which are in C, at the start of a bench. On Debian it installs missing packages if the user
  * is root. If a generator cannot be compiled, its rows are skipped with the reason.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { installMissing } from '../../../interop/debian.ts'
+import { assert } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import { installMissing } from '../../../tests/support/debian.ts'
 import { runCommand } from './child.ts'
 import { type Built, loadDirectory } from './paths.ts'
 import { type ForeignRacer, installRacers } from './race/racers.ts'

@@ -2,12 +2,8 @@
  * Ends the bench after Ctrl-C: ends running commands and starts no new ones. Then the run unwinds, which stops the brokers
  * and removes their data.
  */
-import {
-  onTerminationSignal,
-  SIGNAL_EXIT_CODES,
-  type TerminationSignal,
-} from '@ottla/base/process/termination-signals.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { onTerminationSignal, SIGNAL_EXIT_CODES, type TerminationSignal } from '@ottla/base/process'
+import { systemTimers } from '@ottla/base/time'
 
 export const interruption = new AbortController()
 

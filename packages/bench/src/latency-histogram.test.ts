@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { MemoryDisk } from '@ottla/base/disk'
 import { latenciesOf, latencyMs, readLatencies } from './latency-histogram.ts'
 
 /** 1 to 10,000 µs, in any order. */

@@ -3,8 +3,8 @@
  * is kept. So repetitions and contestants can be compared.
  */
 import { createHistogram } from 'node:perf_hooks'
-import { assert } from '@ottla/base/assert.ts'
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import { assert } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
 
 export interface LatencyPoint {
   /** 0 to 100. */

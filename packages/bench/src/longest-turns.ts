@@ -4,12 +4,13 @@
  *
  * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` asks without any right.
  */
-import type { ServedApi } from '@ottla/broker/handlers/request/served-api.ts'
+
+import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import type { ServedApi } from '@ottla/broker/testing/internals.ts'
 import { type LargeRequest, largeRequests } from '@ottla/broker/testing/large-requests.ts'
 import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import { minimalRequest } from '@ottla/broker/testing/minimal-requests.ts'
 import { requestBytes } from '@ottla/broker/testing/raw-client.ts'
-import { StillWorld } from '@ottla/broker/testing/still-world.ts'
 
 const WAIT_MS_MAX = 30_000
 const NO_RIGHTS = {

@@ -1,5 +1,5 @@
 /** Reads the metrics of a broker's event loop, and computes the delays between two readings. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 /** Number of delays up to each upper limit in milliseconds; the last limit is Infinity. */
 export type LoopBuckets = ReadonlyMap<number, number>

@@ -1,6 +1,6 @@
 /** Describes the machine and the versions for the head of the report, as figures have no meaning without them. */
 import os from 'node:os'
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
 
 export interface Machine {
   readonly cpu: string

@@ -3,10 +3,9 @@
  * 0 all rows ran, 1 some failed, 2 wrong arguments, 130 interrupted by Ctrl-C. A missed target is no failure, because targets are
  * for a certain machine.
  */
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { holdProcess, processStdio } from '@ottla/base/process/stdio.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { NodeDisk } from '@ottla/base/disk'
+import { holdProcess, processStdio } from '@ottla/base/terminal'
+import { systemClock, systemTimers } from '@ottla/base/time'
 import { type BenchOptions, parseBenchArguments, USAGE, UsageError } from './arguments.ts'
 import { CONTESTANTS } from './contestants/all.ts'
 import type { Contestant } from './contestants/contestant.ts'

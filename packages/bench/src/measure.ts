@@ -2,8 +2,9 @@
  * Runs one repetition of a row against one contestant: creates its topic with the required durability, waits for a quiet
  * disk, and measures the broker's process.
  */
-import { createTopics, deleteTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
+
+import { openClient } from '@ottla/client'
+import { createTopics, deleteTopics } from '@ottla/client/admin'
 import { runCommand } from './child.ts'
 import type { BenchPorts, Contestant, LiveBroker } from './contestants/contestant.ts'
 import type { Generators } from './generators.ts'

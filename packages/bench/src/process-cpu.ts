@@ -1,5 +1,5 @@
 /** Reads the CPU time of a process, exact to nanoseconds: the sum of the scheduler's account of each thread. Linux only. */
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
 
 export function cpuSecondsOf(disk: Disk, pid: number): number {
   let nanoseconds = 0

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
+import { NodeDisk } from '@ottla/base/disk'
 import { parseProcessSample, sampleProcess } from './process-sample.ts'
 
 const status = 'Name:\tnode\nVmPeak:\t  900000 kB\nVmHWM:\t  120000 kB\nVmRSS:\t   80000 kB\nThreads:\t11\n'

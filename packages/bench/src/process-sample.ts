@@ -1,7 +1,7 @@
 /**
  * Reads the CPU time and resident memory of another process from `/proc`. Only Linux has it; elsewhere there is no sample.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
 
 export interface ProcessSample {
   /** User and system time of all threads since the process began. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { tmpdir } from 'node:os'
 import { test } from 'node:test'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
+import { NodeDisk } from '@ottla/base/disk'
 import { folderOf, loadOrder, measureStartBudget, moduleName, renderStartBudget } from './start-budget.ts'
 
 /** An idle broker may hold 100 MB; one that was loaded piece by piece on some machine gets half as much again. */

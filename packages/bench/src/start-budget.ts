@@ -6,8 +6,8 @@
  * Modules are Ottla's own files, Node's modules, and packages. Everything that a package imports counts as part of the
  * package.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { NODE26 } from '../../../interop/processes.ts'
+import type { Disk } from '@ottla/base/disk'
+import { NODE26 } from '../../../tests/support/processes.ts'
 import { runCommand } from './child.ts'
 import { sourceFile } from './paths.ts'
 import { numberText, renderTable } from './report.ts'

@@ -1,5 +1,5 @@
 /** Summarizes repeated samples: the median, and the distance between the extremes. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 export interface Summary {
   readonly median: number

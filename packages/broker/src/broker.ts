@@ -3,13 +3,13 @@
  * memory inside a test process. `lifecycle/startup.ts` has the order of a start.
  */
 
+import { TaskHealth } from '@ottla/base/logging'
+import { verifyImage } from '@ottla/metadata'
 import type { IgnoredKey } from './config.ts'
 import { portsFor } from './default-ports.ts'
 import { type ForwardedPrincipal, signPrincipal } from './handlers/request/forwarded-principal.ts'
-import { TaskHealth } from './health/task-health.ts'
 import { BrokerLifetime } from './lifecycle/lifetime.ts'
 import { type Serving, startServing } from './lifecycle/startup.ts'
-import { verifyImage } from './metadata/image/verify-image.ts'
 import type { Partition } from './partition/partition.ts'
 import { type BrokerPorts, bracketed, configFor, type StartOptions } from './start-options.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { MemoryDisk } from '@ottla/base/disk'
 import {
   brokersFor,
   checkClusterOptions,

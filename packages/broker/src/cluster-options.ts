@@ -5,10 +5,10 @@
  *   <data>/metadata.sqlite   the metadata store
  *   <data>/broker-1 …        the log directory of each broker
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
+import type { MetadataStore } from '@ottla/metadata'
 import { ConfigError, isEveryAddress, type Listener, metadataStorePlace, problemBetweenBrokers } from './config.ts'
 import { portsFor } from './default-ports.ts'
-import type { MetadataStore } from './metadata/store/metadata-store.ts'
 import { directoryOfBroker, isOfSeveral, lockOrExplain, refuseOneAlone } from './partition/storage/log-directories.ts'
 import { bracketed, configFor, type StartOptions } from './start-options.ts'
 

@@ -3,7 +3,7 @@
  * Other folders import the files of `config/` only through this one.
  */
 
-export { parseProperties } from '@ottla/base/properties.ts'
+export { parseProperties } from '@ottla/base'
 export {
   BrokerConfig,
   CONFIG_SOURCE,
@@ -12,12 +12,12 @@ export {
   type DynamicOverrides,
   NO_OVERRIDES,
 } from './config/broker-config.ts'
-export { type BrokerLogin, brokerLogin, problemBetweenBrokers } from './config/broker-login.ts'
 export { type ClientPattern, clientPattern } from './config/client-pattern.ts'
 export { configForConnections } from './config/connection-limits.ts'
 export { brokenRules } from './config/constraints.ts'
 export { dynamicBrokerKey, dynamicBrokerProblem, dynamicOverrides, isDynamic } from './config/dynamic-config.ts'
 export { seemsToProtect, settingsFromEnvironment } from './config/environment.ts'
+export { type BrokerLogin, brokerLogin, problemBetweenBrokers } from './config/inter-broker-credentials.ts'
 export type { ConfigKey, ConfigType } from './config/key.ts'
 export { isEveryAddress, isLoopback, type Listener, misleadingAddresses } from './config/listeners.ts'
 export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './config/load.ts'

@@ -1,20 +1,20 @@
 /** Opens the object store that `object.store` names. Only brokers with tiered storage load this file, and only with a bucket AWS's client. */
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { refusalOf } from '@ottla/base/network/tls/secure-context.ts'
-import type { ObjectStore } from '@ottla/base/objects/object-store.ts'
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+
+import { decodeText } from '@ottla/base'
+import { DiskError, NodeDisk } from '@ottla/base/disk'
+import type { ObjectStore } from '@ottla/base/objects'
+import { refusalOf } from '@ottla/base/tls'
 import { ConfigError, objectStorePlace } from './config.ts'
 
 /** Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {
   const place = objectStorePlace(text)
   if (place.type === 'directory') {
-    const { DirectoryObjectStore } = await import('@ottla/base/objects/directory-store.ts')
+    const { DirectoryObjectStore } = await import('@ottla/base/objects/directory')
     return new DirectoryObjectStore(place.path)
   }
   const authorities = place.ca === null ? null : authoritiesIn(place.ca)
-  const { S3ObjectStore } = await import('@ottla/base/objects/s3-store.ts')
+  const { S3ObjectStore } = await import('@ottla/base/objects/s3')
   return await S3ObjectStore.open({ ...place, authorities })
 }
 

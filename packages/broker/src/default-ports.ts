@@ -1,22 +1,16 @@
 /** What a broker uses by default: the machine's clock, disk and network, or for `storage: 'memory'` a disk in memory. */
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { NodeLogger } from '@ottla/base/logging/node-logger.ts'
-import { listenAddress } from '@ottla/base/network/listen-address.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { bootId } from '@ottla/base/process/boot-id.ts'
-import { memoryBytesMax, openFilesMax } from '@ottla/base/process/process-limits.ts'
-import { systemRandom } from '@ottla/base/random.ts'
-import { EventLoopThreads } from '@ottla/base/threads/event-loop-threads.ts'
-import { nodeBackgroundThreads } from '@ottla/base/threads/node-background-thread.ts'
-import { NodeThreads } from '@ottla/base/threads/node-threads.ts'
-import type { Threads } from '@ottla/base/threads/threads.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+
+import { systemRandom } from '@ottla/base'
+import { MemoryDisk, NodeDisk } from '@ottla/base/disk'
+import { NodeLogger } from '@ottla/base/logging'
+import { listenAddress, NodeNetwork } from '@ottla/base/network'
+import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
+import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { SUPPORTED_FEATURES } from '@ottla/metadata'
+import { StoreThread } from '@ottla/metadata/thread'
+import { TailBudget } from '@ottla/storage'
 import { type EtcdPlace, metadataStorePlace } from './config.ts'
-import { TailBudget } from './log/tail/tail-budget.ts'
-import { SUPPORTED_FEATURES } from './metadata/image/features.ts'
-import { StoreThread } from './metadata/store/shared/threaded-store.ts'
 import type { BrokerPorts, StartOptions, ThreadPorts } from './start-options.ts'
 
 export function portsFor(options: StartOptions): BrokerPorts {
@@ -61,7 +55,7 @@ async function openObjects(place: string) {
 }
 
 async function openMemoryStore() {
-  const { MemoryStore } = await import('./metadata/store/memory-store.ts')
+  const { MemoryStore } = await import('@ottla/metadata/memory')
   return new MemoryStore()
 }
 
@@ -71,7 +65,7 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
 
 /** Loaded here only, so that a broker without etcd loads no gRPC. Certificates are read from the machine's disk always. */
 async function openEtcd(place: EtcdPlace, { clock, timers, logger }: BrokerPorts) {
-  const { openConfiguredEtcd } = await import('./metadata/store/configured-etcd.ts')
+  const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
   return openConfiguredEtcd(place, {
     disk: new NodeDisk(),
     clock,

@@ -3,7 +3,8 @@
  * complete, with its own id, data directory and port. They replicate over the network, as brokers on several machines do. If
  * the process ends, all of them end. `ottla start --brokers N` gives each broker a process of its own.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import { StoreView } from '@ottla/metadata/memory'
 import { Broker } from './broker.ts'
 import {
   checkClusterOptions,
@@ -16,7 +17,6 @@ import {
 } from './cluster-options.ts'
 import { ConfigError } from './config.ts'
 import { portsFor } from './default-ports.ts'
-import { StoreView } from './metadata/store/store-view.ts'
 
 export type { LocalClusterOptions }
 

@@ -1,13 +1,17 @@
 /** The options with which a program or the command line starts a broker, and the configuration that results from them. */
-import type { BlockingDisk, Disk } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { HttpAnswer, HttpHandler, HttpRequest } from '@ottla/base/network/http-server.ts'
-import type { Network } from '@ottla/base/network/network.ts'
-import type { ObjectStore } from '@ottla/base/objects/object-store.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Threads } from '@ottla/base/threads/threads.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+
+import type { Random } from '@ottla/base'
+import type { BlockingDisk, Disk } from '@ottla/base/disk'
+import type { HttpAnswer, HttpHandler, HttpRequest } from '@ottla/base/http'
+import type { Logger } from '@ottla/base/logging'
+import type { Network } from '@ottla/base/network'
+import type { ObjectStore } from '@ottla/base/objects'
+import type { Probes } from '@ottla/base/probes'
+import type { Threads } from '@ottla/base/threads'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
+import type { TailBudget } from '@ottla/storage'
+import type { JournalLimits } from '@ottla/storage/journal'
 import {
   type BrokerConfig,
   ConfigError,
@@ -18,11 +22,6 @@ import {
   type LoadedConfig,
   loadConfig,
 } from './config.ts'
-import type { JournalLimits } from './log/journal/journal.ts'
-import type { TailBudget } from './log/tail/tail-budget.ts'
-import type { SupportedFeature } from './metadata/image/features.ts'
-import type { MetadataStore } from './metadata/store/metadata-store.ts'
-import type { Probes } from './probes/probes.ts'
 
 export interface StartOptions {
   /** `memory` uses no disk, and all records are gone when the process ends: for tests. */

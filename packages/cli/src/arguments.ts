@@ -2,7 +2,7 @@
  * Owns the parsers for arguments: positions, partition lists, pairs, numbers. Each takes the text as typed and returns a
  * value, or throws a UsageError that says what to type instead. No network, no clock.
  */
-import { parseIsoTime } from '@ottla/base/time/iso-time.ts'
+import { parseIsoTime } from '@ottla/base/time'
 
 /** The arguments are wrong: exit code 2. */
 export class UsageError extends Error {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { MemoryDisk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 import { fileSettings } from './client-settings.ts'
 import type { CommandContext } from './context.ts'
-import { run } from './testing.ts'
+import { run } from './testing/cli-fixture.ts'
 
 const CLASS = 'org.apache.kafka.common.config.provider'
 const PROVIDERS = `config.providers=file,env

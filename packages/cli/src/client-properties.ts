@@ -1,7 +1,5 @@
 /** Reads a file with settings of Kafka's clients. As in Kafka, `config.providers` finds the values that it only names. */
-import type { ConfigProviders } from '@ottla/base/config-providers.ts'
-import { type Property, parseProperties } from '@ottla/base/properties.ts'
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+import { type ConfigProviders, decodeText, type Property, parseProperties } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 
@@ -13,7 +11,7 @@ export async function clientProperties(context: CommandContext, path: string): P
   const { disk, environment = {} } = context
   const values = new Map(propertiesOf(disk, path).map(({ key, value }) => [key, value.trim()]))
   if (!values.has('config.providers')) return values
-  const base = await import('@ottla/base/config-providers.ts')
+  const base = await import('@ottla/base')
   const readFile = (file: string): string => decodeText(disk.readFile(file)).text
   try {
     const providers = new base.ConfigProviders(values, { readFile, environment })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { clientSettings, withSettings } from './client-settings.ts'
 import type { ClientSettings, CommandContext } from './context.ts'
 import { resolveBootstrap } from './named-clusters.ts'
-import { run } from './testing.ts'
+import { run } from './testing/cli-fixture.ts'
 
 test('client settings have the names of Kafka’s clients, and unknown names are refused', async () => {
   const pairs = ['client.id=nightly=job', 'request.timeout.ms=5000']

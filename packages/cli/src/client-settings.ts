@@ -1,7 +1,7 @@
 /** Owns the client settings that a command line can set, with -X or a file. They have the names that Kafka's clients use. */
-import { parseJaas } from '@ottla/base/jaas.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { SaslOptions, SaslTokenOptions } from '@ottla/client/sasl.ts'
+import { parseJaas } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+import type { SaslOptions, SaslTokenOptions } from '@ottla/client'
 import { parsePair, parseWhole, UsageError } from './arguments.ts'
 import { type ClientProperties, clientProperties } from './client-properties.ts'
 import type { ClientSettings, CommandContext } from './context.ts'
@@ -58,7 +58,7 @@ export async function fileSettings(context: CommandContext, path: string): Promi
   const readFile = (file: string): Buffer => disk.readFile(file)
   if (protocol.startsWith('SASL_')) plain.push({ sasl: await saslOf(values, { path, readFile, clock }) })
   if (!protocol.endsWith('SSL')) return Object.assign({}, ...plain)
-  const { clientTls } = await import('@ottla/base/network/tls/kafka-tls.ts')
+  const { clientTls } = await import('@ottla/base/tls')
   const tls = clientTls({ setting: (name) => values.get(name) ?? null, readFile })
   return Object.assign({}, ...plain, { tls })
 }

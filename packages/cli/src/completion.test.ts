@@ -4,9 +4,9 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { GroupListing, TransactionListing } from '@ottla/client/admin.ts'
+import type { GroupListing, TransactionListing } from '@ottla/client/admin'
 import { json } from './output.ts'
-import { run } from './testing.ts'
+import { run } from './testing/cli-fixture.ts'
 
 test('completion knows commands, options, and where topic names belong', async () => {
   for (const shell of ['bash', 'zsh', 'fish']) {

@@ -1,15 +1,11 @@
 /** Owns the options --set NAME=VALUE and --unset NAME, and changes settings of topics, groups and brokers with them. */
-import {
-  type ConfigChange,
-  type ConfigResource,
-  describeConfigs,
-  incrementalAlterConfigs,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
 import { parsePair, UsageError } from './arguments.ts'
 import { type CommandContext, print } from './context.ts'
 import { throwFirst } from './exit-codes.ts'
-import { untilAnswered } from './repeated-changes.ts'
+import { untilAnswered } from './retried-changes.ts'
 
 /** Throws UsageError if neither option is given. */
 export function changesOf(options: { set?: readonly string[]; unset?: readonly string[] }): ConfigChange[] {

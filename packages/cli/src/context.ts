@@ -1,10 +1,9 @@
 /** Owns the connections of a command to the outside. Tests replace them, and need no process and no network. */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
-import type { Stdio } from '@ottla/base/process/stdio.ts'
-import type { Terminal, TerminalListener } from '@ottla/base/process/terminal.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Client, ClientOptions } from '@ottla/client/client.ts'
+import type { Disk } from '@ottla/base/disk'
+import type { Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
+import type { Clock } from '@ottla/base/time'
+import type { ClientTls } from '@ottla/base/tls'
+import type { Client, ClientOptions } from '@ottla/client'
 
 export interface CommandContext {
   readonly streams: Stdio

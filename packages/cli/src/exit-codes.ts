@@ -1,5 +1,5 @@
 /** Owns the exit codes, which scripts rely on, and the error message of a failed command. */
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 
 export const EXIT_OK = 0
 export const EXIT_FAILED = 1

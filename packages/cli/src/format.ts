@@ -4,7 +4,7 @@
  * {"base64": "…"}.
  */
 import { isUtf8 } from 'node:buffer'
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import { parseEscapes, UsageError } from './arguments.ts'
 import type { ByteSink } from './byte-sink.ts'
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HttpReply, OutgoingRequest } from '@ottla/base/network/http-request.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { AuthenticationError } from '@ottla/client/errors.ts'
+import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
+import { NetworkError } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { AuthenticationError } from '@ottla/client/errors'
 import { askForToken, keptToken, type TokenRequest } from './identity-provider.ts'
-import { run } from './testing.ts'
+import { run } from './testing/cli-fixture.ts'
 
 const REQUEST: TokenRequest = {
   url: new URL('https://provider/token?x=1'),

@@ -3,14 +3,13 @@
  * secret of a client (RFC 6749, 4.4), or from a file. A token serves all logins until most of its time has passed.
  */
 import { fileURLToPath } from 'node:url'
-import type { JaasEntry } from '@ottla/base/jaas.ts'
-import { type HttpClient, httpRequest } from '@ottla/base/network/http-request.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { ProviderUrlError, providerUrl } from '@ottla/base/network/provider-url.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { AuthenticationError } from '@ottla/client/errors.ts'
-import type { SaslTokenOptions } from '@ottla/client/sasl.ts'
+import type { JaasEntry } from '@ottla/base'
+import { type HttpClient, httpRequest, ProviderUrlError, providerUrl } from '@ottla/base/http'
+import { NetworkError } from '@ottla/base/network'
+import type { Clock } from '@ottla/base/time'
+import type { ClientTls } from '@ottla/base/tls'
+import type { SaslTokenOptions } from '@ottla/client'
+import { AuthenticationError } from '@ottla/client/errors'
 import { UsageError } from './arguments.ts'
 import type { ClientProperties } from './client-properties.ts'
 
@@ -45,7 +44,7 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
     if (value === '') throw new UsageError(`Cannot log in with OAUTHBEARER: "${name}" is missing`)
     return value
   }
-  const { clientTls } = await import('@ottla/base/network/tls/kafka-tls.ts')
+  const { clientTls } = await import('@ottla/base/tls')
   const request = {
     url,
     clientId: needed('sasl.oauthbearer.client.credentials.client.id', 'clientId'),

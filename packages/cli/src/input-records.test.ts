@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { UsageError } from './arguments.ts'
 import { ByteSink } from './byte-sink.ts'
 import { writeJson } from './format.ts'

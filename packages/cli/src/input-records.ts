@@ -3,8 +3,8 @@
  * Errors have the number of the line.
  */
 import { isUtf8 } from 'node:buffer'
-import { parseIsoTime } from '@ottla/base/time/iso-time.ts'
-import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
+import { parseIsoTime } from '@ottla/base/time'
+import type { ProducerRecord } from '@ottla/client/producer'
 import { parsePair, UsageError } from './arguments.ts'
 
 export interface LineOptions {

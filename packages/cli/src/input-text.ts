@@ -2,7 +2,7 @@
  * Owns the encoding of the input. Files from Windows programs may have a byte order mark, UTF-16 text or carriage returns.
  * These are removed or converted before lines become records. All other bytes stay unchanged.
  */
-import { markedEncoding, textEncoding } from '@ottla/base/text-file-decoding.ts'
+import { markedEncoding, textEncoding } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 import { CommandError } from './exit-codes.ts'
 import { splitLines } from './lines.ts'

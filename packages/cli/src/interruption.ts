@@ -1,5 +1,5 @@
 /** Ends the reading of an input that may never end, such as a terminal or a pipe, when the user interrupts the command. */
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
 
 /** Throws the reason of the signal when it aborts. */
 export async function* untilAborted<T>(source: AsyncIterable<T>, signal: AbortSignal): AsyncGenerator<T> {

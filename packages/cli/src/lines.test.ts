@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { LINE_BYTES_MAX, splitLines } from './lines.ts'
 
 async function lines(chunks: Buffer[]): Promise<string[]> {

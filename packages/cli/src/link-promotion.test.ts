@@ -4,15 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import type { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
 import { LinkedClusters, SECURED_LOGIN } from '@ottla/broker/testing/linked-clusters.ts'
-import type { StillWorld } from '@ottla/broker/testing/still-world.ts'
-import * as admin from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/records/batch.ts'
-import { runInMemory } from './testing.ts'
+import type { Client } from '@ottla/client'
+import * as admin from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { batchesIn, batchLastOffset, batchRecordCount } from '@ottla/protocol/records'
+import { runInMemory } from './testing/cli-fixture.ts'
 
 const TOPICS = ['t-a', 't-b', 't-c']
 const GROUPS = ['g-a', 'g-b']

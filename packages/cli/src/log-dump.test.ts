@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BATCH_HEX, run } from './testing.ts'
+import { BATCH_HEX, run } from './testing/cli-fixture.ts'
 
 const SEGMENT = '/d/t-0/00000000000000000000.log'
 const BATCH_BYTES = BATCH_HEX.length / 2

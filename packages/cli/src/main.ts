@@ -1,12 +1,10 @@
 /** The process of the command line. Owns its arguments, signals and exit code. */
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
-import { endProcess } from '@ottla/base/process/end-process.ts'
-import { holdProcess, processStdio } from '@ottla/base/process/stdio.ts'
-import { onTerminationSignal } from '@ottla/base/process/termination-signals.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { NodeDisk } from '@ottla/base/disk'
+import { NodeNetwork } from '@ottla/base/network'
+import { endProcess, onTerminationSignal } from '@ottla/base/process'
+import { holdProcess, processStdio } from '@ottla/base/terminal'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { securedNetwork } from '@ottla/base/tls'
 import type { CommandContext } from './context.ts'
 import { readClustersFile } from './named-clusters.ts'
 import { runCommand } from './run.ts'
@@ -19,10 +17,10 @@ const interrupt = new AbortController()
 onTerminationSignal(() => interrupt.abort(new Error('Interrupted')), { process, timers: systemTimers })
 
 const openTerminal: CommandContext['openTerminal'] = async (listener) =>
-  (await import('@ottla/base/process/terminal.ts')).openTerminal(listener)
+  (await import('@ottla/base/terminal')).openTerminal(listener)
 
 const readSecretLine: CommandContext['readSecretLine'] = async () =>
-  (await import('@ottla/base/process/secret-line.ts')).readSecretLine(interrupt.signal)
+  (await import('@ottla/base/terminal')).readSecretLine(interrupt.signal)
 
 const running = runCommand(process.argv.slice(2), {
   streams,
@@ -30,7 +28,7 @@ const running = runCommand(process.argv.slice(2), {
   disk,
   signal: AbortSignal.any([interrupt.signal, streams.outputClosed]),
   openClient: async (bootstrap, { tls, ...settings } = {}) => {
-    const { openClient } = await import('@ottla/client/client.ts')
+    const { openClient } = await import('@ottla/client')
     const options = { bootstrap, clientId: 'ottla-cli', ...settings }
     const secured = tls === undefined ? {} : { ports: { network: securedNetwork(new NodeNetwork(), tls) } }
     return await openClient({ ...options, ...secured }, { signal: interrupt.signal })

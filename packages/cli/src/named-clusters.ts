@@ -1,6 +1,7 @@
 /** Owns the names that a user gives to clusters: `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+
+import { decodeText } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 
 /** A person writes this file, so it is small. */

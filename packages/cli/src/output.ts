@@ -2,9 +2,9 @@
  * Owns the form of results: aligned tables for people, JSON for programs, and a progress line on a terminal. All functions
  * return text. Only Progress writes, to standard error.
  */
-import { printable } from '@ottla/base/printable.ts'
-import type { Stdio } from '@ottla/base/process/stdio.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import { printable } from '@ottla/base'
+import type { Stdio } from '@ottla/base/terminal'
+import type { Clock } from '@ottla/base/time'
 import { padded, widthOf } from './text-width.ts'
 
 /** The last line of a deletion with --dry-run. */

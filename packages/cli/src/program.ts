@@ -2,7 +2,7 @@
  * Owns the tree of commands: names, arguments, options and help. The completion scripts are made from the same tree. The
  * code of a command is loaded when the command runs, so that help and completion start quickly.
  */
-import { VERSION } from '@ottla/base/version.ts'
+import { VERSION } from '@ottla/base'
 import { Argument, Command, Option } from 'commander'
 import { parseRate, UsageError } from './arguments.ts'
 import { CLIENT_SETTINGS_HELP, clientSettings, fileSettings, withSettings } from './client-settings.ts'

@@ -1,5 +1,5 @@
 /** Owns the format of a reassignment plan, which is that of kafka-reassign-partitions. */
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+import { decodeText } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 
 export interface PlannedReplicas {

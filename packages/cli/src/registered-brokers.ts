@@ -1,7 +1,8 @@
 /** Finds the brokers of a cluster, also those that are not running. */
-import { describeCluster } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { UnsupportedVersionError } from '@ottla/client/errors.ts'
+
+import type { Client } from '@ottla/client'
+import { describeCluster } from '@ottla/client/admin'
+import { UnsupportedVersionError } from '@ottla/client/errors'
 
 /** By id. Brokers of earlier versions tell only those that are running. */
 export async function registeredBrokers(

@@ -3,12 +3,11 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { VERSION } from '@ottla/base/version.ts'
+import { deferred, VERSION } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
 import { runCommand } from './run.ts'
-import { fakeStreams, run } from './testing.ts'
+import { fakeStreams, run } from './testing/cli-fixture.ts'
 
 test('without arguments the help lists every command and the exit codes', async () => {
   const { code, out } = await run([])

@@ -1,5 +1,5 @@
 /** Owns one run of the command line, from arguments to exit code. The context has its streams and its way to brokers. */
-import { outputFailure } from '@ottla/base/process/stdio.ts'
+import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
 import { EXIT_FAILED, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorText, exitCodeOf } from './exit-codes.ts'

@@ -1,5 +1,5 @@
 /** Measures and pads text in terminal columns. The text has no control characters (see `printable`). */
-import { LazyModule } from '@ottla/base/lazy-module.ts'
+import { LazyModule } from '@ottla/base'
 import type stringWidth from 'string-width'
 
 /** Loading it takes about 40 ms, which a command that prints only ASCII does not spend. */

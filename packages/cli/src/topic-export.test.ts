@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import { MemoryDisk } from '@ottla/base/disk'
 import { LinkedClusters } from '@ottla/broker/testing/linked-clusters.ts'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
-import { runInMemory } from './testing.ts'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
+import { runInMemory } from './testing/cli-fixture.ts'
 
 test('the export of a compacted log starts at its start offset, so that all committed offsets stay in range', async () => {
   await using clusters = await LinkedClusters.start({ 'log.cleaner.backoff.ms': '1000' })

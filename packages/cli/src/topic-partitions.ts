@@ -1,5 +1,5 @@
 /** Owns the form of partitions in arguments: `orders` for all partitions of the topic, or `orders:0,2-4`. */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import { parsePartitions } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
 

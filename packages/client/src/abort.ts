@@ -1,5 +1,5 @@
 /** Owns what functions with an optional AbortSignal share: passing it on, and not waiting any longer once it aborts. */
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
 
 /** The signal alone, for the options of another call. */
 export function abortOf(options: { readonly signal?: AbortSignal }): { signal?: AbortSignal } {

@@ -2,9 +2,9 @@
  * Owns the agreement on API versions (KIP-35, KIP-511): the first exchange on a connection, and the choice of a version
  * for each later request.
  */
+
+import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorCode, errorName } from '@ottla/protocol/errors.ts'
 import { AuthenticationError, BrokenProtocolError, UnsupportedVersionError } from './errors.ts'
 
 export const CLIENT_SOFTWARE_NAME = 'ottla-client'

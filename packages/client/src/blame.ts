@@ -1,8 +1,8 @@
 /** Owns the answer to the question whether a record is to blame for the error that its handler has thrown. */
 
-import { MissingModuleError } from '@ottla/base/lazy-module.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { MissingModuleError } from '@ottla/base'
+import { NetworkError } from '@ottla/base/network'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Blame } from './errors.ts'
 
 /** How many errors of a chain of causes are examined. The chain may be a cycle. */

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { ClientEvent } from './client-events.ts'
-import { classicWorld, places } from './consumer/group-world.ts'
 import { ProcessingTimeoutError } from './errors.ts'
-import { FakeLog, fakeCluster, settled, TOPIC_ID } from './fake-broker.ts'
 import { Kafka } from './kafka.ts'
+import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
+import { classicWorld, places } from './testing/group-fixture.ts'
 
 async function world() {
   const cluster = await fakeCluster()

@@ -2,11 +2,11 @@
  * Owns what the producers, consumers and admin operations of a program share for one cluster: connections and metadata.
  * Dispose the client last.
  */
-import type { Network } from '@ottla/base/network/network.ts'
-import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
-import { type Random, systemRandom } from '@ottla/base/random.ts'
-import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+
+import { type Random, systemRandom } from '@ottla/base'
+import type { Network } from '@ottla/base/network'
+import { type Clock, systemClock, type Timers } from '@ottla/base/time'
+import { securedNetwork } from '@ottla/base/tls'
 import type { Caller } from './api-versions.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import { type ClientEvent, ClientEvents, type ClientMetrics } from './client-events.ts'
@@ -151,9 +151,9 @@ async function securedPorts({ ssl = false }: ClientOptions, ports: ClientPorts):
 /** Loads sockets and timers only when they are needed, so that tests with fakes do not load them. */
 async function realPorts(given: Partial<ClientPorts>): Promise<ClientPorts> {
   return {
-    network: given.network ?? new (await import('@ottla/base/network/node-network.ts')).NodeNetwork(),
+    network: given.network ?? new (await import('@ottla/base/network')).NodeNetwork(),
     clock: given.clock ?? systemClock,
-    timers: given.timers ?? (await import('@ottla/base/time/node-timers.ts')).systemTimers,
+    timers: given.timers ?? (await import('@ottla/base/time')).systemTimers,
     random: given.random ?? systemRandom,
     ...(given.newCompress === undefined ? {} : { newCompress: given.newCompress }),
   }

@@ -1,7 +1,6 @@
 /** What callers can choose about a connection to a broker, and about a request on it. */
-import type { Network } from '@ottla/base/network/network.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Network } from '@ottla/base/network'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { Caller } from './api-versions.ts'
 import type { Address } from './bootstrap.ts'
 import type { FrameMemory } from './frame-reader.ts'

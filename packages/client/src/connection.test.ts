@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import type { Connection } from '@ottla/base/network/network.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { type Connection, MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
@@ -15,7 +14,7 @@ import {
   RequestTimeoutError,
   UnsupportedVersionError,
 } from './errors.ts'
-import { FakeBroker, metadataAnswer, settled } from './fake-broker.ts'
+import { FakeBroker, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 async function world() {
   const time = new FakeTime()

@@ -6,13 +6,19 @@
  * connection. A request that times out also closes it, because all later requests would wait as well. When a caller
  * aborts a request, only the response is dropped: the broker may still carry the request out.
  */
-import { deferred } from '@ottla/base/deferred.ts'
-import { HandshakeError, type Connection as Stream } from '@ottla/base/network/network.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import { deferred } from '@ottla/base'
+import { HandshakeError, type Connection as Stream } from '@ottla/base/network'
+import type { Clock } from '@ottla/base/time'
+import {
+  type AnyApi,
+  correlationIdOf,
+  decodeResponse,
+  encodeRequest,
+  type RequestInputOf,
+  type ResponseOf,
+  Writer,
+} from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
-import { Writer } from '@ottla/protocol/bytes.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { correlationIdOf, decodeResponse, encodeRequest } from '@ottla/protocol/frame.ts'
 import { ApiVersionTable, type AskVersions, answerVersion, negotiateVersions } from './api-versions.ts'
 import { addressText } from './bootstrap.ts'
 import type { BrokerConnectionOptions, RequestOptions } from './connection-options.ts'

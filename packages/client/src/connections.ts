@@ -6,10 +6,10 @@
  * A broker handles the requests of one connection in order. So a Fetch that waits for records, or a Produce that waits
  * for replicas, would delay everything behind it. That is why there are lanes.
  */
-import { type Network, NetworkError } from '@ottla/base/network/network.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+
+import type { Random } from '@ottla/base'
+import { type Network, NetworkError } from '@ottla/base/network'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { unlessAborted } from './abort.ts'
 import type { Caller } from './api-versions.ts'
 import { type Address, addressText } from './bootstrap.ts'

@@ -3,9 +3,16 @@
  * remembers it, and forgets it when another broker coordinates or the connection is lost. What to ask the coordinator
  * is up to the callers.
  */
+
+import {
+  type AnyApi,
+  type ErrorName,
+  errorName,
+  ProtocolError,
+  type RequestInputOf,
+  type ResponseOf,
+} from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { abortOf } from './abort.ts'
 import type { Client } from './client.ts'
 import type { BrokerConnection } from './connection.ts'

@@ -2,7 +2,7 @@
  * Owns the errors that arise between a client and its brokers. An error that a broker has answered is a ProtocolError
  * of the protocol package. Each message says what was tried, why it failed and, if known, what to do.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 
 /**
  * What is to blame for an error, and so what `forEach` does with `attempts` or `deadLetters` when a handler throws it:

@@ -2,8 +2,7 @@
  * Owns the way between values of a program and the bytes of keys and values: text, JSON, or any other format, checked by
  * a schema if there is one.
  */
-import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
-import type { RecordHeader } from '@ottla/protocol/records/record.ts'
+import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
 
 /** `In` is what a program gives to be sent, `Out` what it gets. They differ if a schema converts values. */
 export interface Format<In, Out = In> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { FrameReader, FrameSizeError } from './frame-reader.ts'
 
 function framed(...bodies: Buffer[]): Buffer {

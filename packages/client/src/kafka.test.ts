@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
+import type { MemoryNetwork } from '@ottla/base/network'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
+import { readRecords } from '@ottla/protocol/records'
 import type { NewTopic } from './admin.ts'
 import { openClient } from './client.ts'
-import { classicWorld, places } from './consumer/group-world.ts'
 import { BrokersUnreachableError, DisposedError } from './errors.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './fake-broker.ts'
 import { Kafka, type KafkaOptions } from './kafka.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
+import { classicWorld, places } from './testing/group-fixture.ts'
 
 async function world(options: Partial<KafkaOptions> = {}) {
   const cluster = await fakeCluster()

@@ -7,9 +7,9 @@ import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { createTopics } from './admin.ts'
 import { openClient } from './client.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './fake-broker.ts'
 import { Producer } from './producer/producer.ts'
-import { transactionWorld } from './producer/transaction-world.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
+import { transactionWorld } from './testing/transaction-fixture.ts'
 
 test('records are acknowledged while the cluster takes its time to create a topic', async () => {
   const { time, broker, open } = await fakeCluster()

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { type Deferred, deferred } from '@ottla/base'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
-import { settled } from './fake-broker.ts'
 import type { LateFormat } from './formats.ts'
-import { transactionWorld } from './producer/transaction-world.ts'
+import { settled } from './testing/fake-broker.ts'
+import { transactionWorld } from './testing/transaction-fixture.ts'
 import { TypedTopic } from './typed-topic.ts'
 
 /** Waits for each value that begins with `?`, as for a schema that is not known yet. */

@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode, type RequestOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { openClient } from './client.ts'
 import { Fetcher } from './consumer/fetcher.ts'
 import { PartitionPosition } from './consumer/partition-position.ts'
 import { BrokersUnreachableError } from './errors.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled } from './fake-broker.ts'
 import { listOffsets } from './offsets.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 test('a bootstrap broker that is down or silent is passed over', async () => {
   const { time, network, ports } = await fakeCluster()

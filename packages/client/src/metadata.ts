@@ -7,13 +7,10 @@
  * a topic that was deleted and created again under the same name: it has another topic id (KIP-516). Before the client
  * accepts another topic id, it asks several brokers, because a broker that is cut off may still name the deleted topic.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { assert } from '@ottla/base'
+import type { Clock, Timers } from '@ottla/base/time'
+import { type ErrorName, errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata as MetadataApi } from '@ottla/protocol/apis/03-metadata.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { unlessAborted } from './abort.ts'
 import { SILENT_MS } from './broker-endpoint.ts'
 import type { Broker, Connections } from './connections.ts'

@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { Fetcher } from './consumer/fetcher.ts'
 import { PartitionPosition } from './consumer/partition-position.ts'
-import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './fake-broker.ts'
 import { Producer } from './producer/producer.ts'
+import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const NEXT = { nodeId: 2, host: 'next', port: 9092 }
 

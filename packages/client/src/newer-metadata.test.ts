@@ -1,14 +1,14 @@
 /** That what has changed since a topic was first asked for is found out where look-ups and admin calls need it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { endOffsets } from './admin/group-offsets.ts'
 import { deleteRecords } from './admin/records.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled } from './fake-broker.ts'
 import { listOffsets } from './offsets.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 /** A client that knows `t` with one partition, led by the first broker; the topic has grown to two since. */
 async function grownTopic() {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled } from './fake-broker.ts'
 import { listOffsets } from './offsets.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 test('a look-up of offsets waits for a broker that is being restarted', async () => {
   const { time, network, open } = await fakeCluster()

@@ -3,9 +3,9 @@
  * sends one request to each leader, and follows leaders that move.
  */
 
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { abortOf } from './abort.ts'
 import { checkList } from './admin/forms.ts'
 import type { Client } from './client.ts'

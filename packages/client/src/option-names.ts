@@ -2,7 +2,7 @@
  * Owns the names of all options, and refuses others. TypeScript refuses most of them, but a program without types that
  * has `linger` for `lingerMs`, or kafkajs's `fromBeginning`, would run with the default and learn nothing.
  */
-import { nearest } from '@ottla/base/nearest.ts'
+import { nearest } from '@ottla/base'
 
 const CLIENT = {
   bootstrap: true,

@@ -3,12 +3,9 @@
  *
  * A broker that sends bytes, or that has said that it reads nothing for a while, is not late.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { BoundedQueue } from '@ottla/base/bounded-queue.ts'
-import type { Deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import type { AnyApi } from '@ottla/protocol/codec.ts'
+import { assert, BoundedQueue, type Deferred } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import type { AnyApi } from '@ottla/protocol'
 
 export interface Pending {
   readonly api: AnyApi

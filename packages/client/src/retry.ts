@@ -1,9 +1,7 @@
 /** Owns retries: which errors are worth another attempt, and how long to wait between attempts. */
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { repeat } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Random } from '@ottla/base'
+import { type Clock, repeat, type Timers } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 import { BrokersUnreachableError, ConnectionClosedError, RequestTimeoutError } from './errors.ts'
 
 /** The pauses between attempts. */

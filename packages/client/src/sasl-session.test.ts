@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { deferred } from '@ottla/base'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { BrokerConnection } from './connection.ts'
 import { AuthenticationError } from './errors.ts'
-import { FakeBroker, metadataAnswer, settled } from './fake-broker.ts'
+import { FakeBroker, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 const SESSION_MS = 100_000
 const QUESTION = { topics: [{ name: 't' }] }

@@ -1,10 +1,9 @@
 /** Owns the client's side of a SASL login: one exchange on a new connection, and again before the session ends (KIP-368). */
-import { systemRandom } from '@ottla/base/random.ts'
+import { systemRandom } from '@ottla/base'
+import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorCode, errorName } from '@ottla/protocol/errors.ts'
-import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/protocol/sasl/scram.ts'
+import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/protocol/sasl'
 import { AuthenticationError } from './errors.ts'
 
 export interface SaslOptions {

@@ -1,17 +1,17 @@
 /** What a client does about a broker that takes requests and answers nothing: one that stands still, or is cut off. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { openClient } from './client.ts'
 import { Fetcher } from './consumer/fetcher.ts'
 import { PartitionPosition } from './consumer/partition-position.ts'
-import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './fake-broker.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
+import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const REQUEST_MS = 30_000
 /** A look every second at who has been silent for two, and the way of what was under way. */

@@ -1,6 +1,5 @@
 /** Owns the option `ssl` of a client: certificates as texts, which need no files. */
-import { clientTls } from '@ottla/base/network/tls/kafka-tls.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
+import { type ClientTls, clientTls } from '@ottla/base/tls'
 
 /** One text, or several that belong together. */
 export type PemText = string | Buffer | readonly (string | Buffer)[]

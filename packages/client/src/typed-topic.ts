@@ -2,7 +2,7 @@
  * Owns a topic whose keys and values have types. It encodes for any producer or transaction, and decodes the records of any
  * consumer. A record that cannot be decoded is a result like others: it never ends a consumer.
  */
-import type { RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
+import type { RecordBytes } from '@ottla/protocol/records'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'

@@ -1,7 +1,7 @@
 /** What programs without types, or with habits from other libraries, are told. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NetworkError } from '@ottla/base/network/network.ts'
+import { NetworkError } from '@ottla/base/network'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { alterGroupOffsets, createTopics, deleteTopics, listGroups, listOffsets } from './admin.ts'
@@ -12,7 +12,6 @@ import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
-import { fakeCluster, metadataAnswer, settled } from './fake-broker.ts'
 import type { KafkaOptions } from './kafka.ts'
 import { Kafka } from './kafka.ts'
 import { checkOptions, OPTION_NAMES } from './option-names.ts'
@@ -24,6 +23,7 @@ import type { RetryDeadOptions } from './queue/retry-dead-jobs.ts'
 import type { WorkOptions } from './queue/worker.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
+import { fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
 test('a client that is told its brokers by another name does not connect to this machine', async () => {
   for (const name of ['brokers', 'bootstrapServers', 'bootstrap.servers']) {

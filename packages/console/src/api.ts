@@ -5,9 +5,9 @@
  *
  * Offsets are numbers: they stay exact up to 2^53. Values of settings and records are texts, so that no digit is lost.
  */
-import type { BrokerSummary, Problem, Rates, StoredPart } from '@ottla/insight/views.ts'
+import type { BrokerSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
 
-export type * from '@ottla/insight/views.ts'
+export type * from '@ottla/insight/views'
 
 /** The body of every answer with a status of 400 or more. */
 export interface ApiError {

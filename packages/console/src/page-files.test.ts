@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
+import { NodeDisk } from '@ottla/base/disk'
 import { PageFiles } from './page-files.ts'
 
 const files = new PageFiles(new NodeDisk())

@@ -10,7 +10,7 @@
 import { createHash } from 'node:crypto'
 import { stripTypeScriptTypes } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
+import { type Disk, DiskError } from '@ottla/base/disk'
 
 export interface PageFile {
   readonly contentType: string
@@ -33,7 +33,7 @@ const TYPES: Readonly<Record<string, string>> = {
 const PACKAGES: Readonly<Record<string, string>> = {
   preact: 'preact.mjs',
   'preact/hooks': 'hooks.mjs',
-  '@ottla/insight/json-text.ts': 'json-text.ts',
+  '@ottla/insight/json-text': 'json-text.ts',
 }
 
 const ASSETS = '/assets/'
@@ -103,7 +103,7 @@ function locationOf(name: string): URL | null {
 
 function fileOf(name: string, text: string): PageFile {
   const body = /\.(ts|mjs)$/.test(name)
-    ? text.replace(/(from\s*|import\s*)(["'])(preact(?:\/hooks)?|@ottla\/insight\/json-text\.ts)\2/g, asAddress)
+    ? text.replace(/(from\s*|import\s*)(["'])(preact(?:\/hooks)?|@ottla\/insight\/json-text)\2/g, asAddress)
     : text
   const etag = `"${createHash('sha256').update(body).digest('base64url').slice(0, 22)}"`
   return { contentType: TYPES[name.slice(name.lastIndexOf('.') + 1)]!, body, etag }

@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { withProperty } from '@ottla/base/with-property.fixture.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { LocalCluster } from '@ottla/broker/local-cluster.ts'
-import { alterGroupOffsets, createTopics, describeTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { ClusterMemory, partitionFigures, readCluster } from '@ottla/insight/cluster.ts'
+import { NetworkError } from '@ottla/base/network'
+import { withProperty } from '@ottla/base/testing/with-property.ts'
+import { Broker } from '@ottla/broker'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createTopics, describeTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { ClusterMemory, partitionFigures, readCluster } from '@ottla/insight/cluster'
 import type {
   ClusterOverview,
   DeletionPlan,
@@ -22,8 +22,8 @@ import type {
   TopicFigures,
   TopicSummary,
 } from './api.ts'
-import { TestConsole } from './server/testing.ts'
 import { fieldsIn } from './service.ts'
+import { TestConsole } from './testing/console-fixture.ts'
 
 async function open() {
   const stack = new AsyncDisposableStack()

@@ -1,8 +1,8 @@
 /** The console as a service: its API below `/api/v1`, and the files of its pages at every other path. */
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
-import { Masks, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records.ts'
-import { HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service/service.ts'
+import { NodeDisk } from '@ottla/base/disk'
+import { RegistryConnection } from '@ottla/client/registry'
+import { Masks, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
+import { HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { PageFiles } from './page-files.ts'
 import { addApi } from './server/api/router.ts'
 

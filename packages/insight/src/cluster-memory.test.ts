@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HeldObjects } from '@ottla/base/process/held-objects.fixture.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { HeldObjects } from '@ottla/base/testing/held-objects.ts'
+import type { Client } from '@ottla/client'
 import { ClusterMemory, GrowthRates } from './cluster-memory.ts'
 
 test('figures that failed are computed again for the next request, however long the failure took', async () => {

@@ -2,10 +2,9 @@
  * What is cached for one user between two requests: results that several pages ask for at the same time, and the
  * last counts, from which rates are computed. Nothing is read while nobody asks.
  */
-import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
-import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+import { type Clock, systemClock } from '@ottla/base/time'
+import { type Client, listOffsets } from '@ottla/client'
+import type { LogDirectory, TopicDescription } from '@ottla/client/admin'
 import { ANSWER_MS_MAX } from './cluster/log-directories.ts'
 import { CommitHistory } from './groups/commit-history.ts'
 import { FIGURES_MAX, figures, isJudged, withoutFigures } from './groups/describe-groups.ts'

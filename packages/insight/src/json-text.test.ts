@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { fieldText, type JsonNode, readJson } from './json-text.ts'
 
 /** As JSON.stringify writes it, but with the text of each number. */

@@ -2,10 +2,9 @@
  * Owns the connection to the cluster that the consumer and the producer of a NestJS server or client share. It opens with the
  * first of them, and closes with the last.
  */
-import { systemClock } from '@ottla/base/time/clock.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { ClientEvent } from '@ottla/client/client-events.ts'
-import { Kafka, type KafkaOptions } from '@ottla/client/kafka.ts'
+import { systemClock } from '@ottla/base/time'
+import type { Client, ClientEvent } from '@ottla/client'
+import { Kafka, type KafkaOptions } from '@ottla/client/kafka'
 import { Events } from './events.ts'
 import { clientOptions } from './kafkajs-options.ts'
 

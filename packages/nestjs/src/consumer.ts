@@ -3,16 +3,19 @@
  *
  * A message whose handler has failed is delivered again after a pause, as with kafkajs. The other partitions go on meanwhile.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import { messageOf } from '@ottla/client/consumer/group/dead-letters.ts'
-import type { GroupPartition } from '@ottla/client/consumer/group/membership.ts'
-import type { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-import type { ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
-import { DisposedError } from '@ottla/client/errors.ts'
-import type { Kafka } from '@ottla/client/kafka.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { pause } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import {
+  type ConsumerRecord,
+  type ForEachOptions,
+  type GroupConsumer,
+  type GroupConsumerOptions,
+  type GroupPartition,
+  messageOf,
+} from '@ottla/client/consumer'
+import { DisposedError } from '@ottla/client/errors'
+import type { Kafka } from '@ottla/client/kafka'
+import { ProtocolError } from '@ottla/protocol'
 import type { Connection } from './connection.ts'
 import type { Events } from './events.ts'
 import { type ReceivedMessage, receivedMessage } from './messages.ts'

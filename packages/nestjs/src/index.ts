@@ -9,10 +9,9 @@
  * of kafkajs is done here.
  */
 import { ClientKafka, type KafkaOptions as NestKafkaOptions, ServerKafka } from '@nestjs/microservices'
-import type { DeadLetterOptions } from '@ottla/client/consumer/group/dead-letters.ts'
-import type { ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
-import type { Kafka, KafkaOptions } from '@ottla/client/kafka.ts'
-import type { ProducerOptions } from '@ottla/client/producer/producer-options.ts'
+import type { DeadLetterOptions, ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer'
+import type { Kafka, KafkaOptions } from '@ottla/client/kafka'
+import type { ProducerOptions } from '@ottla/client/producer'
 import { Connection, type ConnectionOptions } from './connection.ts'
 import { KafkajsConsumer } from './consumer.ts'
 import { backoffOf, consumerOptions, producerOptions } from './kafkajs-options.ts'

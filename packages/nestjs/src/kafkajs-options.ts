@@ -2,11 +2,11 @@
  * Owns the names of kafkajs's options, which NestJS applications have in their settings, and what they are called in Ottla's
  * client. An option of another name is handed on as it is, and Ottla's client refuses it if it does not know it.
  */
-import type { GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
-import type { KafkaOptions } from '@ottla/client/kafka.ts'
-import type { ProducerOptions } from '@ottla/client/producer/producer-options.ts'
-import type { Backoff } from '@ottla/client/retry.ts'
-import type { SaslOptions, SaslTokenOptions } from '@ottla/client/sasl.ts'
+
+import type { Backoff, SaslOptions, SaslTokenOptions } from '@ottla/client'
+import type { GroupConsumerOptions } from '@ottla/client/consumer'
+import type { KafkaOptions } from '@ottla/client/kafka'
+import type { ProducerOptions } from '@ottla/client/producer'
 
 type Given = Readonly<Record<string, unknown>>
 /** Null: there is nothing to set here, because the client does it by itself, or has no such limit. */

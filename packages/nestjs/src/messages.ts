@@ -1,7 +1,7 @@
 /** Owns the two forms of a record: the message of kafkajs, which NestJS and its handlers know, and the record of Ottla's client. */
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
-import type { NewRecordHeader } from '@ottla/protocol/records/batch-builder.ts'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { NewRecordHeader } from '@ottla/protocol/records'
 
 type Bytes = Buffer | string
 

@@ -2,13 +2,10 @@
  * Owns the producer as NestJS and its handlers see it: kafkajs's calls, carried out by Ottla's producers. In kafkajs each call
  * says how it is acknowledged and compressed. Here a producer does, so there is one for each way that was asked for.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { Kafka } from '@ottla/client/kafka.ts'
-import type { BatchResult } from '@ottla/client/producer/delivery-reports.ts'
-import type { Producer } from '@ottla/client/producer/producer.ts'
-import type { ProducerOptions } from '@ottla/client/producer/producer-options.ts'
-import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
-import { codecOf } from '@ottla/protocol/records/compression.ts'
+import { getOrInsert } from '@ottla/base'
+import type { Kafka } from '@ottla/client/kafka'
+import type { BatchResult, Producer, ProducerOptions, ProducerRecord } from '@ottla/client/producer'
+import { codecOf } from '@ottla/protocol/records'
 import type { Connection } from './connection.ts'
 import type { Events } from './events.ts'
 import { type NewMessage, producerRecord } from './messages.ts'

@@ -3,10 +3,10 @@
  * reads one partition of each reply topic, from the end, and is in no group: there is nothing to commit, and nothing to wait for
  * when another client starts or ends. Clients may share a partition, as NestJS finds the replies of a client by their ids.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { Kafka } from '@ottla/client/kafka.ts'
+import { pause } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import type { AssignedConsumer } from '@ottla/client/consumer'
+import type { Kafka } from '@ottla/client/kafka'
 import type { Connection } from './connection.ts'
 import { CONSUMER_EVENTS, createdTopic, type RunOptions, type Subscription } from './consumer.ts'
 import type { Events } from './events.ts'

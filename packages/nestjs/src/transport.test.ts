@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type KafkaContext, RpcException } from '@nestjs/microservices'
-import { deferred } from '@ottla/base/deferred.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { Kafka } from '@ottla/client/kafka.ts'
+import { deferred } from '@ottla/base'
+import { Broker } from '@ottla/broker'
+import { Kafka } from '@ottla/client/kafka'
 import { firstValueFrom, from, lastValueFrom, toArray } from 'rxjs'
 import type { OttlaTransportOptions } from './index.ts'
-import { calling, type Library, listening } from './testing.ts'
+import { calling, type Library, listening } from './testing/transport-fixture.ts'
 
 let broker: Broker
 let kafka: Kafka

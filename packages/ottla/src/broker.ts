@@ -6,6 +6,6 @@
  *     await using broker = await Broker.start({ storage: 'memory', port: 0 })
  *     // broker.bootstrap is HOST:PORT for any client
  */
-export { Broker, type StartOptions } from '@ottla/broker/broker.ts'
-export { ConfigError } from '@ottla/broker/config.ts'
-export { LocalCluster, type LocalClusterOptions } from '@ottla/broker/local-cluster.ts'
+export { Broker, type StartOptions } from '@ottla/broker'
+export { LocalCluster, type LocalClusterOptions } from '@ottla/broker/local-cluster'
+export { ConfigError } from '@ottla/broker/options'

@@ -9,31 +9,64 @@
  *     await producer.send('greetings', { value: 'hello, Franz' })
  */
 
+export type {
+  Backoff,
+  ClientEvent,
+  ClientFacts,
+  ClientMetrics,
+  EventName,
+  PemText,
+  SaslOptions,
+  SaslTokenOptions,
+  SslOptions,
+} from '@ottla/client'
+export {
+  AddressError,
+  blameOf,
+  type Client,
+  type ClientOptions,
+  type Decoded,
+  type DecodedRecord,
+  DecodingError,
+  type Format,
+  formats,
+  type LateFormat,
+  type NewRecordPart,
+  type OpenTelemetryApi,
+  openClient,
+  type RecordPart,
+  type Sends,
+  type StandardSchema,
+  type TopicFormats,
+  Tracing,
+  type TypedRecord,
+  TypedTopic,
+} from '@ottla/client'
 export * from '@ottla/client/admin.ts'
-export { blameOf } from '@ottla/client/blame.ts'
-export { AddressError } from '@ottla/client/bootstrap.ts'
-export { type Client, type ClientOptions, openClient } from '@ottla/client/client.ts'
-export type { ClientEvent, ClientFacts, ClientMetrics, EventName } from '@ottla/client/client-events.ts'
+export type {
+  AssignorName,
+  ConsumerRecord,
+  DeadLetterOptions,
+  FetchedBatch,
+  FetchOptions,
+  ForEachOptions,
+  GroupConsumerOptions,
+  GroupOffsets,
+  HandlerContext,
+  NewOffset,
+  SeekTarget,
+  ShareRecord,
+} from '@ottla/client/consumer'
 export {
   AssignedConsumer,
   type AssignedConsumerOptions,
   type Assignment,
-} from '@ottla/client/consumer/assigned-consumer.ts'
-export type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-export type { FetchOptions } from '@ottla/client/consumer/fetcher.ts'
-export type { AssignorName } from '@ottla/client/consumer/group/classic-assignors.ts'
-export type { DeadLetterOptions } from '@ottla/client/consumer/group/dead-letters.ts'
-export type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
-export type { GroupOffsets, NewOffset } from '@ottla/client/consumer/group/offset-requests.ts'
-export { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-export type { ForEachOptions, GroupConsumerOptions, SeekTarget } from '@ottla/client/consumer/group-consumer-options.ts'
-export { CorruptBatchError } from '@ottla/client/consumer/partition-position.ts'
-export type { ShareRecord } from '@ottla/client/consumer/share/share-record.ts'
-export {
+  CorruptBatchError,
+  GroupConsumer,
   ShareConsumer,
   type ShareConsumerOptions,
   type ShareForEachOptions,
-} from '@ottla/client/consumer/share-consumer.ts'
+} from '@ottla/client/consumer'
 export {
   AuthenticationError,
   type Blame,
@@ -49,41 +82,28 @@ export {
   RequestTimeoutError,
   SchemaRegistryError,
   UnsupportedVersionError,
-} from '@ottla/client/errors.ts'
-export {
-  type Format,
-  formats,
-  type LateFormat,
-  type NewRecordPart,
-  type RecordPart,
-  type StandardSchema,
-} from '@ottla/client/formats.ts'
-export { type Admin, Kafka, type KafkaOptions } from '@ottla/client/kafka.ts'
-export type { ChoosePartition, PartitionerOption } from '@ottla/client/producer/chosen-partitions.ts'
-export type { BatchResult, RecordMetadata, StoredRange } from '@ottla/client/producer/delivery-reports.ts'
-export { Producer } from '@ottla/client/producer/producer.ts'
-export type { ProducerOptions } from '@ottla/client/producer/producer-options.ts'
-export type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
-export type { Transaction } from '@ottla/client/producer/transaction.ts'
-export type { JobCounts } from '@ottla/client/queue/job-counts.ts'
-export type { AddOptions, Queue, QueueOptions } from '@ottla/client/queue/queue.ts'
-export type { RetriedJobs, RetryDeadOptions } from '@ottla/client/queue/retry-dead-jobs.ts'
-export type { Job, WorkOptions } from '@ottla/client/queue/worker.ts'
-export type { Backoff } from '@ottla/client/retry.ts'
-export type { SaslOptions, SaslTokenOptions } from '@ottla/client/sasl.ts'
-export type { PemText, SslOptions } from '@ottla/client/ssl.ts'
-export { type OpenTelemetryApi, Tracing } from '@ottla/client/tracing.ts'
-export {
-  type Decoded,
-  type DecodedRecord,
-  DecodingError,
-  type Sends,
-  type TopicFormats,
-  type TypedRecord,
-  TypedTopic,
-} from '@ottla/client/typed-topic.ts'
-export { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-export type { BatchHeader } from '@ottla/protocol/records/batch.ts'
-export type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
-export type { Codec } from '@ottla/protocol/records/compression.ts'
-export type { RecordHeader } from '@ottla/protocol/records/record.ts'
+} from '@ottla/client/errors'
+export { type Admin, Kafka, type KafkaOptions } from '@ottla/client/kafka'
+export type {
+  BatchResult,
+  ChoosePartition,
+  PartitionerOption,
+  ProducerOptions,
+  ProducerRecord,
+  RecordMetadata,
+  StoredRange,
+  Transaction,
+} from '@ottla/client/producer'
+export { Producer } from '@ottla/client/producer'
+export type {
+  AddOptions,
+  Job,
+  JobCounts,
+  Queue,
+  QueueOptions,
+  RetriedJobs,
+  RetryDeadOptions,
+  WorkOptions,
+} from '@ottla/client/queue'
+export { type ErrorName, ProtocolError } from '@ottla/protocol'
+export type { BatchHeader, Codec, NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'

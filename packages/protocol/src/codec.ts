@@ -12,7 +12,7 @@
  * - Writing throws only EncodeError. If the version has no place for a value, the write fails, unless the field is ignorable.
  */
 // biome-ignore-all lint/suspicious/noExplicitAny: compiled code handles tables of any type; see above.
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { EncodeError, Reader, Writer } from './bytes.ts'
 import {
   defaultOf,

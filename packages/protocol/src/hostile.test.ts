@@ -1,8 +1,8 @@
 /** What a broken or malicious peer can send. Seeds are fixed: a failure names message, version, round and bytes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { Fetch } from './apis/01-fetch.ts'
 import { Metadata } from './apis/03-metadata.ts'
 import { DecodeError, elementsMax, Reader, Writer } from './bytes.ts'

@@ -1,4 +1,4 @@
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { readTimestamp } from './records/int64.ts'
 import { DecodeError, elementsMax, stringBytesMax, type Uuid, ZERO_UUID } from './wire.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { DecodeError, EncodeError, Reader, Writer } from './bytes.ts'
 import { type Codec, decode, encode } from './codec.ts'
 import {

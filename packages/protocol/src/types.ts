@@ -12,7 +12,7 @@
  * A writer may omit some fields. An omitted field with a tag or a default gets its default. An omitted nullable field becomes null,
  * or its zero value in a version that does not allow null.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { type Uuid, ZERO_UUID } from './wire.ts'
 
 export type Primitive =

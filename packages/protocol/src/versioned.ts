@@ -7,7 +7,7 @@
  * ```
  * Bytes after the message are ignored, as in Kafka: a later version of a classic message may have more fields.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { DecodeError, Reader, Writer } from './bytes.ts'
 import type { DataMessage } from './codec.ts'
 import type { Input, Output, Table } from './types.ts'

@@ -7,8 +7,8 @@ import { join, relative, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { VERSION } from '@ottla/base/version.ts'
-import { Broker } from '@ottla/broker/broker.ts'
+import { VERSION } from '@ottla/base'
+import { Broker } from '@ottla/broker'
 
 test('a broker whose standard output takes nothing serves all the same, and stops in order', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',

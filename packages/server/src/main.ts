@@ -2,9 +2,9 @@
  * The entry of a broker's process; start-command.ts has the command. The thread of the metadata store takes as long to get ready as the
  * broker's code takes to load. So this file imports little, starts that thread first, and loads the code meanwhile.
  */
-import { endProcess } from '@ottla/base/process/end-process.ts'
-import { nodeBackgroundThreads } from '@ottla/base/threads/node-background-thread.ts'
-import { StoreThread } from '@ottla/broker/metadata/store/shared/threaded-store.ts'
+import { endProcess } from '@ottla/base/process'
+import { nodeBackgroundThreads } from '@ottla/base/threads'
+import { StoreThread } from '@ottla/metadata/thread'
 
 /** With these options the command starts no single broker on a disk. */
 const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--help|-h|--version|-V|--warm)$)/

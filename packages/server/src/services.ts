@@ -1,5 +1,5 @@
 /** The list of services. README.md shows how to add one. Each start loads this file, so it imports no service until that is used. */
-import type { Service } from '@ottla/service/service.ts'
+import type { Service } from '@ottla/service'
 
 export interface ServiceEntry {
   /** A noun in lower-case letters. It is the prefix of the settings and metrics, and the argument of `ottla serve`. */
@@ -17,7 +17,7 @@ const CONSOLE_SETTINGS = [
 ]
 
 export const SERVICES: readonly ServiceEntry[] = [
-  { name: 'console', path: '/', settings: CONSOLE_SETTINGS, load: () => import('@ottla/console/service.ts') },
+  { name: 'console', path: '/', settings: CONSOLE_SETTINGS, load: () => import('@ottla/console') },
 ]
 
 /** With their prefix. */

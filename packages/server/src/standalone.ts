@@ -2,12 +2,13 @@
  * Runs one service without a broker, against any Kafka: `ottla serve`. It has the same thread, guard and limits as in `ottla start`,
  * and is at the root of its own port, beside /live, /ready and /metrics.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { nearest } from '@ottla/base/nearest.ts'
-import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/network/http-server.ts'
-import { nodeBackgroundThreads as threads } from '@ottla/base/threads/node-background-thread.ts'
-import { systemTimers as timers } from '@ottla/base/time/node-timers.ts'
-import type { ClusterAddress } from '@ottla/service/host.ts'
+
+import { nearest } from '@ottla/base'
+import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
+import type { Logger } from '@ottla/base/logging'
+import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
+import { systemTimers as timers } from '@ottla/base/time'
+import type { ClusterAddress } from '@ottla/service/host'
 import { ServiceThread } from './host/service-thread.ts'
 import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './services.ts'
 

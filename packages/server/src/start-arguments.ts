@@ -1,12 +1,10 @@
 /** Owns the arguments of `ottla start`: their help text, and the start options that they, their files and the environment give. */
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { type LogLevel, NodeLogger } from '@ottla/base/logging/node-logger.ts'
-import { nearest } from '@ottla/base/nearest.ts'
-import { util } from '@ottla/base/node-modules.ts'
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/broker/config.ts'
-import type { StartOptions } from '@ottla/broker/start-options.ts'
+
+import { decodeText, nearest, util } from '@ottla/base'
+import { NodeDisk } from '@ottla/base/disk'
+import { type LogLevel, NodeLogger } from '@ottla/base/logging'
+import { systemClock } from '@ottla/base/time'
+import { isSecret, type StartOptions, seemsToProtect, settingsFromEnvironment } from '@ottla/broker/options'
 import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
 
@@ -117,7 +115,7 @@ export function enabledServices(values: StartArguments['values']): readonly Serv
 export async function withNamedValues(options: StartOptions): Promise<StartOptions> {
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
-  const { withProvidedValues } = await import('@ottla/broker/config/providers.ts')
+  const { withProvidedValues } = await import('@ottla/broker/options')
   const readFile = (path: string): string => decodeText(new NodeDisk().readFile(path)).text
   return withProvidedValues(options, { readFile, environment: process.env })
 }

@@ -4,18 +4,23 @@
  * Prints the line `ready kafka://HOST:PORT` on standard output when the broker serves. With `--http` the line
  * `admin http://HOST:PORT` comes before it. Everything else goes to standard error.
  */
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
-import { availableCores } from '@ottla/base/process/available-cores.ts'
-import { onTerminationSignal } from '@ottla/base/process/termination-signals.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { VERSION } from '@ottla/base/version.ts'
-import type { Broker } from '@ottla/broker/broker.ts'
-import { BROKERS_MAX, brokersFor, withListenersOfFiles } from '@ottla/broker/cluster-options.ts'
-import { metadataStorePlace } from '@ottla/broker/config.ts'
-import type { LocalCluster } from '@ottla/broker/local-cluster.ts'
-import type { StoreThread } from '@ottla/broker/metadata/store/shared/threaded-store.ts'
-import { configFor, httpUrl, type StartOptions } from '@ottla/broker/start-options.ts'
+
+import { VERSION } from '@ottla/base'
+import { NodeDisk } from '@ottla/base/disk'
+import { availableCores, onTerminationSignal } from '@ottla/base/process'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { Broker } from '@ottla/broker'
+import type { LocalCluster } from '@ottla/broker/local-cluster'
+import {
+  BROKERS_MAX,
+  brokersFor,
+  configFor,
+  httpUrl,
+  metadataStorePlace,
+  type StartOptions,
+  withListenersOfFiles,
+} from '@ottla/broker/options'
+import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
@@ -35,10 +40,10 @@ import type { Supervisor } from './supervisor/supervisor.ts'
 
 /** Fills Node's compile cache with everything that a start loads. The installation calls it. */
 async function warm(): Promise<void> {
-  const { Broker } = await import('@ottla/broker/broker.ts')
+  const { Broker } = await import('@ottla/broker')
   const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
   await broker[Symbol.asyncDispose]()
-  await import('@ottla/broker/metadata/store/sqlite-store.ts')
+  await import('@ottla/metadata/sqlite')
 }
 
 interface RunOptions {
@@ -121,7 +126,7 @@ interface StartContext extends Pick<StartArguments, 'values'> {
 /** Loads only the code that is needed: the process that starts other processes has no broker. */
 async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
   if (values.brokers === undefined) {
-    const { Broker } = await import('@ottla/broker/broker.ts')
+    const { Broker } = await import('@ottla/broker')
     return await Broker.start(storeThread === null ? options : await withStoreThread(options, storeThread))
   }
   const brokers = brokersAsked(values.brokers, options)
@@ -131,13 +136,13 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
     options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`)
   }
   if (values['in-process'] === true || brokers === 1) {
-    const { LocalCluster } = await import('@ottla/broker/local-cluster.ts')
+    const { LocalCluster } = await import('@ottla/broker/local-cluster')
     // A machine with one core has the listeners that one with more cores has.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }
   const { Supervisor } = await import('./supervisor/supervisor.ts')
-  const { nodeChildProcesses } = await import('@ottla/base/process/node-child-processes.ts')
+  const { nodeChildProcesses } = await import('@ottla/base/child-processes')
   const processes = {
     log: logSettings(values),
     serviceNames: enabledServices(values).map(({ name }) => name),

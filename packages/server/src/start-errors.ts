@@ -1,12 +1,9 @@
 /** Says why a broker could not start or go on, and chooses the exit code of its process. */
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { ConfigError } from '@ottla/broker/config.ts'
-import { DocumentError } from '@ottla/broker/metadata/image/documents.ts'
-import { UnsupportedFeatureError } from '@ottla/broker/metadata/image/features.ts'
-import { DuplicateBrokerError, UnregisteredBrokerError } from '@ottla/broker/metadata/membership/registration.ts'
-import { StoreBroken, StoreUnavailable } from '@ottla/broker/metadata/store/metadata-store.ts'
-import { LogDirectoryError } from '@ottla/broker/partition/storage/log-directories.ts'
+import { DiskError } from '@ottla/base/disk'
+import { NetworkError } from '@ottla/base/network'
+import { ConfigError } from '@ottla/broker/options'
+import { DuplicateBrokerError, LogDirectoryError, UnregisteredBrokerError } from '@ottla/broker/start-errors'
+import { DocumentError, StoreBroken, StoreUnavailable, UnsupportedFeatureError } from '@ottla/metadata'
 
 export interface Explanation {
   readonly text: string

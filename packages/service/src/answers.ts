@@ -1,5 +1,5 @@
 /** What all answers of services have in common, and the answer to a request that is refused or has failed. */
-import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
+import type { HttpAnswer } from '@ottla/base/http'
 import { httpErrorOf } from './http-error.ts'
 
 /**

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { deleteUserCredential, setUserCredential } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { AuthenticationError } from '@ottla/client/errors.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { systemTimers } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { deleteUserCredential, setUserCredential } from '@ottla/client/admin'
+import { AuthenticationError } from '@ottla/client/errors'
 import { CallerClients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-clients.ts'
 
 const MINUTE_MS = 60_000

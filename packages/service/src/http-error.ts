@@ -1,5 +1,5 @@
 /** Errors of a service with their HTTP status, and which status an error of the client library gets. */
-import { HandshakeError } from '@ottla/base/network/network.ts'
+import { HandshakeError } from '@ottla/base/network'
 import {
   AuthenticationError,
   BrokenProtocolError,
@@ -11,9 +11,8 @@ import {
   RecordTooLargeError,
   RequestTimeoutError,
   UnsupportedVersionError,
-} from '@ottla/client/errors.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { EncodeError } from '@ottla/protocol/wire.ts'
+} from '@ottla/client/errors'
+import { EncodeError, ProtocolError } from '@ottla/protocol'
 
 export class HttpError extends Error {
   override readonly name = 'HttpError'

@@ -2,10 +2,10 @@
  * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket
  * and no thread. The host gives it whole requests, and bounds their size.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AuthenticationError } from '@ottla/client/errors.ts'
+import { getOrInsert } from '@ottla/base'
+import type { HttpAnswer } from '@ottla/base/http'
+import type { Client } from '@ottla/client'
+import { AuthenticationError } from '@ottla/client/errors'
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
 import { errorAnswer, withHeaders } from './answers.ts'

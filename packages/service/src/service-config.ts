@@ -1,6 +1,6 @@
 /** What a host passes to the runtime of a service. All of it is plain data, because it is copied to the service's thread. */
-import type { ClientTls, TlsIdentity } from '@ottla/base/network/tls/tls-settings.ts'
-import type { ClientOptions } from '@ottla/client/client.ts'
+import type { ClientTls, TlsIdentity } from '@ottla/base/tls'
+import type { ClientOptions } from '@ottla/client'
 
 export interface ServiceConfig {
   readonly name: string

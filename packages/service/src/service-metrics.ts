@@ -1,6 +1,6 @@
 /** The metrics of one service. `/metrics` has them as `ottla_SERVICE_NAME` while its thread runs. */
-import { Counter } from '@ottla/base/counters.ts'
-import { counter, gauge } from '@ottla/base/prometheus-text.ts'
+import { Counter } from '@ottla/base'
+import { counter, gauge } from '@ottla/base/metrics'
 
 export class ServiceMetrics {
   readonly #prefix: string

@@ -2,8 +2,8 @@
  * What a service is, and what it gets. A service is an HTTP API on top of a Kafka client, such as the console. It runs in a thread of
  * `ottla start`, or alone with `ottla serve`, and cannot tell which. packages/server/README.md shows how to add one.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Client } from '@ottla/client/client.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Client } from '@ottla/client'
 import type { Hono } from 'hono'
 import type { Traffic } from './service-config.ts'
 import type { ServiceMetrics } from './service-metrics.ts'

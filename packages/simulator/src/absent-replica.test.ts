@@ -1,8 +1,8 @@
 /** Replicas of compacted partitions that miss deletions, for less time or for more than their leader keeps these for them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { SimulatedCluster } from './cluster.ts'
 

@@ -2,7 +2,7 @@
  * Chooses the cluster and the loads of a run. A run has few loads: one that is left out cannot mask a fault that another would expose,
  * and costs no time (swarm testing: Groce et al., ISSTA 2012). Pure.
  */
-import type { JournalLimits } from '@ottla/broker/log/journal/journal.ts'
+import type { JournalLimits } from '@ottla/storage/journal'
 import { LOADS, type LoadName } from './loads.ts'
 import type { Trial } from './search/trial.ts'
 

@@ -1,12 +1,13 @@
 /**
  * The client programs of a simulated cluster. Each runs on its own host with its own clock, and can be killed like a broker.
  */
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { ProcessTimers } from '@ottla/broker/testing/process-timers.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { slowCompression } from '@ottla/client/producer/slow-compression.ts'
+
+import { seededRandom } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { type Client, openClient } from '@ottla/client'
+import { slowCompression } from '@ottla/client/testing/slow-compression.ts'
+import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
 
 export interface ClientHostsOptions {
   readonly time: FakeTime

@@ -1,13 +1,11 @@
 /**
- * The simulator's side of the brokers' probes (packages/broker/src/probes/). It counts states and pairs of states, and decides which
+ * The simulator's side of the brokers' probes (packages/base/src/probes/). It counts states and pairs of states, and decides which
  * rare branches and constants a run uses.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { CORE_PROBES } from '@ottla/broker/probes/core-probes.ts'
-import type { BranchName, KnobName, Probes, ProbeTable, StateName } from '@ottla/broker/probes/probes.ts'
-import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
-import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
+import type { Random } from '@ottla/base'
+import type { BranchName, KnobName, Probes, ProbeTable, StateName } from '@ottla/base/probes'
+import { CORE_PROBES, REMOTE_PROBES, SHARE_PROBES } from '@ottla/base/testing/internals.ts'
+import type { Clock } from '@ottla/base/time'
 import { pairOf } from './search/coverage.ts'
 import type { Trial } from './search/trial.ts'
 

@@ -2,10 +2,11 @@
  * One run of a cluster. A few loads run under faults, and then without, so that everything must come to rest. Then the brokers stop, and
  * the checkers compare the logs on the disks with what the clients observed.
  */
-import type { Lie } from '@ottla/broker/testing/process-disk.ts'
-import { createTopics } from '@ottla/client/admin.ts'
+
+import { createTopics } from '@ottla/client/admin'
+import type { Lie } from '@ottla/storage/testing/process-disk.ts'
 import { type Cast, castOf, type Repertoire } from './cast.ts'
-import { RECOVERY_MS_MAX } from './checkers/life.ts'
+import { RECOVERY_MS_MAX } from './checkers/liveness.ts'
 import { ClusterWatch } from './checkers/watch.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { clusterFaults } from './faults/cluster-faults.ts'

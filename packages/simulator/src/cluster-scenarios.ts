@@ -1,5 +1,5 @@
 /** The scenarios that are runs of cluster-run.ts. Each covers one area of the product with the loads and faults that matter there. */
-import { CORE_PROBES } from '@ottla/broker/probes/core-probes.ts'
+import { CORE_PROBES } from '@ottla/base/testing/internals.ts'
 import { EVENTS } from './checkers/events.ts'
 import { type ClusterRunOptions, clusterRun } from './cluster-run.ts'
 import { LOADS, type LoadName } from './loads.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics, deleteRecords, describeTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Client } from '@ottla/client'
+import { createTopics, deleteRecords, describeTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { SimulatedCluster } from './cluster.ts'
 

@@ -1,9 +1,9 @@
 /** Logs whose files were copied from another cluster, with leader epochs that are higher than the new topic's. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { MemoryDisk } from '@ottla/base/disk'
+import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { copyIn } from './loads.ts'

@@ -3,10 +3,10 @@
  * its leader retains deletions, while keys are replaced and deleted, and while the other replicas restart. In the end each replica must have
  * the same keys and no open transaction.
  */
-import type { Random } from '@ottla/base/random.ts'
-import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Random } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { mistakeIn } from './checkers/log-lines.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { committedLog } from './final-checks.ts'

@@ -1,5 +1,5 @@
 /** Copies of the files on a simulated disk, as a backup or a snapshot has them. */
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
 
 /** The content of each file, by its path; null for a directory. */
 export type DiskCopy = ReadonlyMap<string, Uint8Array | null>

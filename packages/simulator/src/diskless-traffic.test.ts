@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const ALL = [1, 2, 3]

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { QUARANTINE_MS } from '@ottla/broker/partition/diskless/object-sweep.ts'
-import { electLeaders } from '@ottla/client/admin.ts'
-import { PLACE, tieredWorld } from './tiered-world.ts'
+import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
+import { electLeaders } from '@ottla/client/admin'
+import { PLACE, tieredWorld } from './testing/tiered-fixture.ts'
 
 test('a diskless partition goes on after two leaders in a row that were not in sync, without the records between', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { testBatch } from '@ottla/broker/log/testing.ts'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { DiskError } from '@ottla/base/disk'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 

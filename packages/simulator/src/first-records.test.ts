@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 import { SimulatedCluster } from './cluster.ts'
 
 const BROKERS = 3

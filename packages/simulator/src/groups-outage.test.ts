@@ -1,12 +1,12 @@
 /** Groups while brokers fail, or do not reach the metadata store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin.ts'
+import { createTopics } from '@ottla/client/admin'
+import { errorName } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 const SETTINGS = {

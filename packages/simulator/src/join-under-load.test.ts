@@ -1,9 +1,9 @@
 /** Followers that catch up while their partition is written to without a pause, over ways longer than the time between two batches. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.ts'
+import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'

@@ -1,9 +1,7 @@
 /** The loads from which a cluster run chooses: what each needs, and how it starts. docs/fault-tests.md lists what each checks. */
 
-import type { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { CODECS } from '@ottla/protocol/records/compression.ts'
+import type { MemoryDisk } from '@ottla/base/disk'
+import { assignOffset, BatchBuilder, CODECS } from '@ottla/protocol/records'
 import { partitionDirectory, replicaLog, storedOffsets } from './checkers/replica-logs.ts'
 import { committedLog, holders } from './final-checks.ts'
 import type { Stage } from './stage.ts'
@@ -43,7 +41,6 @@ import {
   TRANSACTED,
   TRANSACTED_PLACES,
 } from './topics.ts'
-import { AwayPartition } from './workloads/away-partition.ts'
 import { Churn } from './workloads/churn.ts'
 import { CopyingGroup } from './workloads/copying-group.ts'
 import { ExpiringRecords } from './workloads/expiring-records.ts'
@@ -55,6 +52,7 @@ import { Minimums } from './workloads/minimums.ts'
 import { Mirror } from './workloads/mirror.ts'
 import { MixedRequests } from './workloads/mixed-requests.ts'
 import { NewestValues } from './workloads/newest-values.ts'
+import { AwayPartition } from './workloads/offline-partition.ts'
 import { OffsetRegister } from './workloads/offset-register.ts'
 import { Pipeline } from './workloads/pipeline.ts'
 import { Queue } from './workloads/queue.ts'

@@ -1,8 +1,7 @@
 /** One broker's machine: its disk and clock, which survive the process, and the current process if there is one. */
 
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
+import { deferred, seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
 import type {
   ListOptions,
   ObjectEntry,
@@ -11,16 +10,15 @@ import type {
   ObjectSource,
   ObjectStore,
   PutOptions,
-} from '@ottla/base/objects/object-store.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Broker } from '@ottla/broker/broker.ts'
-import { TailBudget } from '@ottla/broker/log/tail/tail-budget.ts'
-import { METADATA_FEATURE, SUPPORTED_FEATURES, type SupportedFeature } from '@ottla/broker/metadata/image/features.ts'
-import type { MetadataStore } from '@ottla/broker/metadata/store/metadata-store.ts'
-import { type Lie, ProcessDisk } from '@ottla/broker/testing/process-disk.ts'
-import { ProcessTimers } from '@ottla/broker/testing/process-timers.ts'
+} from '@ottla/base/objects'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { Clock } from '@ottla/base/time'
+import type { Broker } from '@ottla/broker'
+import { METADATA_FEATURE, type MetadataStore, SUPPORTED_FEATURES, type SupportedFeature } from '@ottla/metadata'
+import { TailBudget } from '@ottla/storage'
+import { type Lie, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
+import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
 import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
 import type { Pace } from './pace.ts'
 import { SessionStore, type StoreTrouble } from './session-store.ts'

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { regressions } from '@ottla/base/seeds.ts'
+import { regressions } from '@ottla/base/testing/seeds.ts'
 import { parseArguments, UsageError } from './search/arguments.ts'
 import { fuzz } from './search/fuzz.ts'
 

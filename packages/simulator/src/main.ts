@@ -1,7 +1,7 @@
 /** `npm run fuzz`. Exits with 1 if a run fails or a target of `--plant` or `--known` is missed, and with 2 for wrong arguments. */
 import { availableParallelism } from 'node:os'
-import { systemRandom } from '@ottla/base/random.ts'
-import { REGRESSIONS_PATH } from '@ottla/base/seeds.ts'
+import { systemRandom } from '@ottla/base'
+import { REGRESSIONS_PATH } from '@ottla/base/testing/seeds.ts'
 import { PLANTED_BUGS } from './planted/bugs.ts'
 import { type Arguments, parseArguments, USAGE, UsageError } from './search/arguments.ts'
 import type { Case } from './search/case.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'

@@ -2,7 +2,7 @@
  * How long everything takes in a run without faults, drawn from its seed: the distance between hosts, the duration of syncs,
  * and the delay of event loops. Faults add to this. Pure.
  */
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
 
 export interface Pace {
   /** Time for one way, in ms. */

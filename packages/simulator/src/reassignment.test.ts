@@ -1,14 +1,14 @@
 /** Partitions that move between brokers while they are written and read, whatever happens to the brokers meanwhile. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
 import {
   alterPartitionReassignments,
   createTopics,
   describeTopics,
   listPartitionReassignments,
-} from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+} from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { checkConsumed, checkProduced } from './checkers/history.ts'
 import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'

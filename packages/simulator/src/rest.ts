@@ -1,5 +1,5 @@
 /** Decides when a cluster is at rest: all brokers serve, every replica has all records, and readers have read them. */
-import type { Partition } from '@ottla/broker/partition/partition.ts'
+import type { Partition } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { isAt, nameOf, type Place } from './workloads/workload.ts'

@@ -2,16 +2,16 @@
  * Puts the records of diskless topics into the logs of stopped brokers, so that the checkers read them as they read all others: where a log
  * has references, and in front of it what only tiered storage has.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { hasFailed, type ObjectStore } from '@ottla/base/objects/object-store.ts'
-import { isReference, objectKey, placeOf, restorePart } from '@ottla/broker/log/diskless/reference.ts'
-import type { StoredManifest } from '@ottla/broker/log/remote/manifest-objects.ts'
-import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
+import { assert } from '@ottla/base'
+import type { MemoryDisk } from '@ottla/base/disk'
+import { hasFailed, type ObjectStore } from '@ottla/base/objects'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
+import { isReference, objectKey, placeOf, restorePart } from '@ottla/storage'
+import type { StoredManifest } from '@ottla/storage/remote'
 import { partitionDirectory, replicaLog } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { holders } from './final-checks.ts'
-import { storedManifest } from './tiered-world.ts'
+import { storedManifest } from './testing/tiered-fixture.ts'
 import { nameOf, type Place } from './workloads/workload.ts'
 
 const LOG_SUFFIX = '.log'

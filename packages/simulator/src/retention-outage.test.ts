@@ -1,9 +1,9 @@
 /** Retention on a broker whose tiered partitions wait for the object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { tieredWorld } from './tiered-world.ts'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { tieredWorld } from './testing/tiered-fixture.ts'
 
 test('an outage of the object store does not delay the retention of a topic that is not tiered', async () => {
   await using world = await tieredWorld({ replicas: [1, 2] })

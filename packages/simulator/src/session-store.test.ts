@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryStore } from '@ottla/metadata/memory'
 import { SessionStore, StoreTrouble } from './session-store.ts'
 
 const TTL_MS = 1_000

@@ -2,12 +2,12 @@
  * The metadata store as one process sees it. It is slow or down for all processes together. After the end of the process its calls have
  * no effect.
  *
- * Leases behave as those of etcd (packages/broker/src/metadata/store/etcd/leases.ts). A lease that is not renewed ends in the process
+ * Leases behave as those of etcd (packages/metadata/src/store/etcd/leases.ts). A lease that is not renewed ends in the process
  * first, and in the store after its full time to live. While the store is down, leases end in all processes, but their keys stay: the
  * store grants each lease another time to live when it returns.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import type { Timer, Timers } from '@ottla/base/time'
 import {
   type CommitOutcome,
   type CommitRequest,
@@ -16,7 +16,7 @@ import {
   type Snapshot,
   StoreUnavailable,
   type WatchEvent,
-} from '@ottla/broker/metadata/store/metadata-store.ts'
+} from '@ottla/metadata'
 
 /** Faults of the store itself, for all processes. */
 export class StoreTrouble {

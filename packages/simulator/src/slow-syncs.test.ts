@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 import { NO_PACE } from './pace.ts'
 

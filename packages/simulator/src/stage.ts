@@ -1,5 +1,5 @@
 /** What the loads of a run share: the cluster, its clients, and the functions through which workloads observe and control it. */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import { savedRecords } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { committedLog } from './final-checks.ts'

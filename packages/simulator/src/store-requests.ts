@@ -5,10 +5,10 @@
  * The load stands for 1,000 records of 1 KB a second, with fewer bytes: each partition gets a small batch as often as affects the requests.
  * For the tiered topic, `segment.bytes` shrinks in proportion. A segment's upload is counted as the multipart upload of its full size.
  */
-import type { ObjectStore } from '@ottla/base/objects/object-store.ts'
-import { processStdio } from '@ottla/base/process/stdio.ts'
-import { createTopics } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { ObjectStore } from '@ottla/base/objects'
+import { processStdio } from '@ottla/base/terminal'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const ALL = [1, 2, 3]

@@ -1,9 +1,9 @@
 /** A copy of a cluster that starts beside the original, with the same object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deleteRecords, deleteTopics } from '@ottla/client/admin.ts'
+import { deleteRecords, deleteTopics } from '@ottla/client/admin'
+import { numbers, PLACE, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
-import { numbers, PLACE, TOPIC, tieredWorld } from './tiered-world.ts'
 
 for (const isDiskless of [false, true]) {
   test(`a copy changes no object of a ${isDiskless ? 'diskless' : 'tiered'} topic, whatever it deletes`, async () => {

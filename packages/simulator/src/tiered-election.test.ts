@@ -1,17 +1,17 @@
 /** The first batches at a new leader of a tiered partition: none is rejected while the next one in flight is accepted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
-import { batchOf } from '@ottla/broker/testing/still-world.ts'
-import { createTopics, electLeaders } from '@ottla/client/admin.ts'
+import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { batchOf } from '@ottla/broker/testing/broker-fixture.ts'
+import { createTopics, electLeaders } from '@ottla/client/admin'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
 
 type World = Awaited<ReturnType<typeof tieredWorld>>
 

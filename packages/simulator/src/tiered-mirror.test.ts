@@ -1,12 +1,12 @@
 /** A tiered topic that a link copies from another cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
 import { isCaughtUp, LinkedClusters, produce } from '@ottla/broker/testing/linked-clusters.ts'
-import { StillWorld } from '@ottla/broker/testing/still-world.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
-import { createTopics, deleteRecords } from '@ottla/client/admin.ts'
+import { createTopics, deleteRecords } from '@ottla/client/admin'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 

@@ -1,15 +1,14 @@
 /** Readers of a leader whose log is older than the object store, before it has read its manifest: none loses its position. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { incrementalAlterConfigs } from '@ottla/client/admin/configs.ts'
-import { createTopics, electLeaders, listOffsets } from '@ottla/client/admin.ts'
-import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics, electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
+import { ShareConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
+import { PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
 
 type World = Awaited<ReturnType<typeof tieredWorld>>
 

@@ -8,8 +8,8 @@ import {
   deleteTopics,
   electLeaders,
   incrementalAlterConfigs,
-} from '@ottla/client/admin.ts'
-import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
+} from '@ottla/client/admin'
+import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
 
 test('a checkpoint that is written before a new replica knows where the partition begins hides nothing later', async () => {
   await using w = await tieredWorld({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })

@@ -1,16 +1,16 @@
 /** Tiered topics on several brokers: replicas that begin with what only the object store has, and leaders that follow each other. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
-import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders } from '@ottla/client/admin.ts'
+import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
+import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
-import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './tiered-world.ts'
 
 test('a new replica copies only what its leader has on the disk, and leads the whole partition later', async () => {
   await using w = await tieredWorld({ replicas: [1] })

@@ -1,6 +1,6 @@
 /** The topics of a seed run, by the promises that hold for their records, and the settings of its brokers. */
-import { TRANSACTION_TOPIC } from '@ottla/broker/coordinator/transaction/transaction-coordinator.ts'
-import type { NewTopic } from '@ottla/client/admin.ts'
+import { TRANSACTION_TOPIC } from '@ottla/broker/testing/internals.ts'
+import type { NewTopic } from '@ottla/client/admin'
 import { RETENTION_MS, SEGMENT_BYTES } from './workloads/expiring-records.ts'
 import { DELETE_RETENTION_MS } from './workloads/newest-values.ts'
 import { DELIVERIES_MAX } from './workloads/queue-history.ts'

@@ -1,8 +1,8 @@
 /** Which truncations leave a copy of the records, in a cluster. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics, electLeaders } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics, electLeaders } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { savedRecords } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 

@@ -1,11 +1,10 @@
 /** Partitions whose in-sync replicas are gone: what is left of the records after an unclean election. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Partition } from '@ottla/broker/partition/partition.ts'
-import { incrementalAlterConfigs } from '@ottla/client/admin/configs.ts'
-import { alterPartitionReassignments, createTopics, electLeaders } from '@ottla/client/admin.ts'
-import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Partition } from '@ottla/broker/testing/internals.ts'
+import { alterPartitionReassignments, createTopics, electLeaders, incrementalAlterConfigs } from '@ottla/client/admin'
+import { ShareConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'

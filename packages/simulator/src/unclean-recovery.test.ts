@@ -1,10 +1,10 @@
 /** Brokers crash, and one of them has lost synced records without a trace. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fileName, LOG_SUFFIX } from '@ottla/broker/log/files/file-names.ts'
-import { createTopics, electLeaders, updateFeatures } from '@ottla/client/admin.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { createTopics, electLeaders, updateFeatures } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { fileName, LOG_SUFFIX } from '@ottla/storage'
 import { SimulatedCluster } from './cluster.ts'
 
 const PLACE = { topic: 't', partition: 0 }

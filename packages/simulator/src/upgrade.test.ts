@@ -1,12 +1,12 @@
 /** Clusters of two versions, of which the earlier one supports one level less of `ottla.metadata`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encodeFeatures, FEATURES_KEY } from '@ottla/broker/metadata/image/documents.ts'
-import { createTopics, incrementalAlterConfigs, updateFeatures } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Client } from '@ottla/client'
+import { createTopics, incrementalAlterConfigs, updateFeatures } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
+import { encodeFeatures, FEATURES_KEY } from '@ottla/metadata'
+import type { ProtocolError } from '@ottla/protocol'
 import { SimulatedCluster } from './cluster.ts'
 import type { Version } from './machine.ts'
 

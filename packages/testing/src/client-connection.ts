@@ -2,13 +2,10 @@
  * The connection of a client, as the broker sees it: a proxy around the socket that applies the faults of a test. Responses keep the order
  * of the requests, so a delayed response also delays the later ones of its connection.
  */
-import type { Connection, ConnectionHandlers } from '@ottla/base/network/network.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
+import type { Connection, ConnectionHandlers } from '@ottla/base/network'
+import { systemTimers, type Timer } from '@ottla/base/time'
+import { DecodeError, type ErrorName, Reader, readRequestHeader } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { DecodeError, Reader } from '@ottla/protocol/bytes.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { readRequestHeader } from '@ottla/protocol/frame.ts'
 import type { ConnectionIdentity, Effect, Faults } from './faults.ts'
 import { FrameSplitter, SIZE_BYTES } from './frame-splitter.ts'
 

@@ -1,7 +1,6 @@
 /** The faults that a test has injected, and which request gets which. client-connection.ts applies them. */
-import { deferred } from '@ottla/base/deferred.ts'
-import { nearest } from '@ottla/base/nearest.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { deferred, nearest } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
 import { API_KEYS, type ApiName } from './api-keys.ts'
 
 /** Selects connections of clients. Those between brokers are never affected. */

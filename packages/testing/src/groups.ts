@@ -1,13 +1,15 @@
 /** What a test does with groups, through Kafka's protocol: wait until they have caught up, and remove their members. */
-import { groupBounds } from '@ottla/client/admin/call.ts'
-import { listGroupOffsets } from '@ottla/client/admin/group-offsets.ts'
-import { describeGroups, type GroupDescription, removeMembers } from '@ottla/client/admin/groups.ts'
-import { describeTopics } from '@ottla/client/admin/topics.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { decodeSubscription } from '@ottla/client/consumer/group/consumer-protocol.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+
+import { type Client, Coordinator, listOffsets } from '@ottla/client'
+import {
+  describeGroups,
+  describeTopics,
+  type GroupDescription,
+  groupBounds,
+  listGroupOffsets,
+  removeMembers,
+} from '@ottla/client/admin'
+import { AssignedConsumer, decodeSubscription } from '@ottla/client/consumer'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'

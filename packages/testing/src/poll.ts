@@ -1,6 +1,5 @@
 /** Waits in real time until the cluster is in some state. */
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { systemClock, systemTimers } from '@ottla/base/time'
 
 const INTERVAL_MS = 10
 const TIMEOUT_MS = 30_000

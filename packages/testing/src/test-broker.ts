@@ -2,13 +2,11 @@
  * One broker of a test cluster, with what outlasts a restart: its disk in memory and its TCP port. Clients reach it through
  * client-connection.ts. The other brokers and the cluster's own client use a second listener on a network in memory, which has no faults.
  */
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import type { Connection, Listening, ListenOptions, Network } from '@ottla/base/network/network.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import type { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
-import { StoreView } from '@ottla/broker/metadata/store/store-view.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { MemoryDisk } from '@ottla/base/disk'
+import { type Connection, type Listening, type ListenOptions, type Network, NodeNetwork } from '@ottla/base/network'
+import { Broker } from '@ottla/broker'
+import { type MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { ClientConnection } from './client-connection.ts'
 import { type ConnectionFilter, type Faults, matches } from './faults.ts'
 import { SIZE_BYTES } from './frame-splitter.ts'

@@ -1,8 +1,5 @@
 /** The clock and timers of the brokers of a test: real time, plus what the test has skipped. */
-import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { nextTurn } from '@ottla/base/time/repeat.ts'
-import { sleepWith, type Timer, type Timers } from '@ottla/base/time/timers.ts'
+import { type Clock, nextTurn, sleepWith, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 
 /**
  * A timer with exactly this delay (24 days) is due at each `advance`, which awaits its callback. The brokers get it as the interval of

@@ -1,16 +1,21 @@
 /** The interface of `ottla/testing`. Owns the brokers of a test, and the client through which it reads and changes their state. */
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
-import { deleteGroups, listGroups } from '@ottla/client/admin/groups.ts'
-import { createTopics, deleteTopics, describeTopics, listTopics, type NewTopic } from '@ottla/client/admin/topics.ts'
-import { listTransactions } from '@ottla/client/admin/transactions.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import type { Isolation } from '@ottla/client/offsets.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { type ErrorName, isErrorName, type ProtocolError } from '@ottla/protocol/errors.ts'
+import { MemoryNetwork } from '@ottla/base/network'
+import { systemTimers } from '@ottla/base/time'
+import { type Client, type Isolation, openClient } from '@ottla/client'
+import {
+  createTopics,
+  deleteGroups,
+  deleteTopics,
+  describeTopics,
+  listGroups,
+  listTopics,
+  listTransactions,
+  type NewTopic,
+} from '@ottla/client/admin'
+import { AssignedConsumer, type ConsumerRecord } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { MemoryStore } from '@ottla/metadata/memory'
+import { type ErrorName, isErrorName, type ProtocolError } from '@ottla/protocol'
 import type { ApiName } from './api-keys.ts'
 import { type ConnectionFilter, type Effect, type Fault, type FaultOptions, Faults } from './faults.ts'
 import { caughtUp, removeAllMembers } from './groups.ts'

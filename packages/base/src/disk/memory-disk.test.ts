@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { seededRandom } from '../random.ts'
-import { FakeTime } from '../time/fake-time.ts'
-import { diskContract } from './disk-contract.ts'
+import { diskContract } from '../testing/disk-contract.ts'
+import { FakeTime } from '../testing/fake-time.ts'
 import { CrashError } from './memory-device.ts'
 import { MemoryDisk, type MemoryDiskOptions } from './memory-disk.ts'
 

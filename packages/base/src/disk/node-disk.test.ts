@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { diskContract } from './disk-contract.ts'
+import { diskContract } from '../testing/disk-contract.ts'
 import { NodeDisk } from './node-disk.ts'
 
 const base = mkdtempSync(join(tmpdir(), 'ottla-disk-'))

@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { test } from 'node:test'
 import { seededRandom } from '../random.ts'
-import { eachSeed } from '../seeds.ts'
+import { eachSeed } from '../testing/seeds.ts'
 import { NodeDisk } from './node-disk.ts'
 import { SyncQueue } from './sync-queue.ts'
 

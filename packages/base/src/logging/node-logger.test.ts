@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { FakeTime } from '../time/fake-time.ts'
-import { MemoryLogger } from './memory-logger.ts'
+import { FakeTime } from '../testing/fake-time.ts'
+import { MemoryLogger } from '../testing/memory-logger.ts'
 import { lineWriter, NodeLogger, type NodeLoggerOptions } from './node-logger.ts'
 
 function logger(options: Partial<NodeLoggerOptions> = {}): { log: NodeLogger; lines: string[] } {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { seededRandom } from '../random.ts'
-import { FakeTime } from '../time/fake-time.ts'
+import { FakeTime } from '../testing/fake-time.ts'
+import { networkContract } from '../testing/network-contract.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import { MemoryNetwork } from './memory-network.ts'
 import type { Connection } from './network.ts'
-import { networkContract } from './network-contract.ts'
 
 networkContract('MemoryNetwork', () => new MemoryNetwork({ timers: systemTimers }).join('broker'))
 networkContract('MemoryNetwork that breaks up what it carries', () =>

@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
+import { objectContract } from '../testing/object-contract.ts'
 import type { BackgroundThread } from '../threads/background-thread.ts'
 import { DirectoryObjectStore } from './directory-store.ts'
-import { objectContract } from './object-contract.ts'
 import { bytesSource } from './object-store.ts'
 
 const base = mkdtempSync(join(tmpdir(), 'ottla-objects-'))

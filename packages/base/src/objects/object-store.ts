@@ -1,5 +1,5 @@
 /**
- * The port to an object store. s3-store.ts uses S3 and what speaks its protocol, directory-store.ts a directory, memory-store.ts
+ * The port to an object store. s3-store.ts uses S3 and what speaks its protocol, directory-store.ts a directory, memory-object-store.ts
  * memory. All pass the tests of object-contract.ts. faulty-store.ts adds the faults of real stores, for the simulator.
  *
  * - An object is there whole, and durable, once `put` has resolved; every later call sees it. Nobody sees a part of it.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
-import { FakeTime } from '../time/fake-time.ts'
+import { FakeTime } from '../testing/fake-time.ts'
 import { onTerminationSignal } from './termination-signals.ts'
 
 test('a signal that arrives twice at once counts once; a later one ends the process', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from './fake-time.ts'
+import { FakeTime } from '../testing/fake-time.ts'
 import { pause, repeat } from './repeat.ts'
 
 test('a pause ends after its time, or quietly with the signal', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from './fake-time.ts'
+import { FakeTime } from '../testing/fake-time.ts'
 import { SlicedJobs } from './sliced-jobs.ts'
 
 /** Every piece takes a millisecond. */

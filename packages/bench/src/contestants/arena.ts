@@ -3,9 +3,10 @@
  * end of the bench: a cold JVM would be measured by its interpreter. Only one runs at a time. The others are suspended by
  * SIGSTOP, so that they use no CPU time.
  */
-import { createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import type { BenchPorts, Contestant, ContestantName, LiveBroker } from './contestant.ts'
 
 export interface ArenaOptions {

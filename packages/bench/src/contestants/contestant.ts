@@ -3,9 +3,8 @@
  * topics equally durable. A live broker is one process of it. Rows talk to all of them in Kafka's protocol.
  */
 
-import type { BlockingDisk } from '@ottla/base/disk/disk.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { BlockingDisk } from '@ottla/base/disk'
+import type { Clock, Timers } from '@ottla/base/time'
 import type { LoopReading } from '../loop-delay.ts'
 
 /** `earlier`: another version of Ottla. */

@@ -1,5 +1,10 @@
 /** Apache Kafka as a single node, with the JVM options of its own start script. */
-import { ApacheKafka, type ApacheKafkaOptions, KAFKA_VERSION, SERVER_JVM } from '../../../../interop/apache-kafka.ts'
+import {
+  ApacheKafka,
+  type ApacheKafkaOptions,
+  KAFKA_VERSION,
+  SERVER_JVM,
+} from '../../../../tests/support/apache-kafka.ts'
 import { CommandError, runCommand } from '../child.ts'
 import type { Contestant, LiveBroker, StartOptions } from './contestant.ts'
 

@@ -1,8 +1,8 @@
 /** Ottla, as `ottla start` runs it, in a data directory of its own. */
 
-import { untilServing } from '../../../../interop/apache-kafka.ts'
-import { BrokerProcess } from '../../../../interop/broker-process.ts'
-import { OTTLA as COMMAND } from '../../../../interop/processes.ts'
+import { untilServing } from '../../../../tests/support/apache-kafka.ts'
+import { BrokerProcess } from '../../../../tests/support/broker-process.ts'
+import { OTTLA as COMMAND } from '../../../../tests/support/processes.ts'
 import { CommandError, runCommand } from '../child.ts'
 import { type LoopReading, parseLoopReading } from '../loop-delay.ts'
 import type { Contestant, ContestantName, LiveBroker, StartOptions } from './contestant.ts'

@@ -1,13 +1,12 @@
 /** What the growth rows multiply: partitions, topics, groups, connections and bytes. Each is created as clients create it. */
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { createTopics, type NewTopic } from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { BrokerConnection } from '@ottla/client/connection.ts'
+import { NodeNetwork } from '@ottla/base/network'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, type NewTopic } from '@ottla/client/admin'
+import { BrokerConnection } from '@ottla/client/connection'
+import { errorName } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { append, batchOf, TOPIC } from './operations.ts'
 
 /** Lives as long as the measurement: groups and connections are there only while their clients are. */

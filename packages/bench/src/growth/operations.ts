@@ -2,7 +2,8 @@
  * What the growth rows measure on a broker that holds many partitions, topics, groups or connections: one request of each
  * kind that clients and operators send often.
  */
-import type { BrokerConnection } from '@ottla/client/connection.ts'
+import type { BrokerConnection } from '@ottla/client/connection'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -12,8 +13,7 @@ import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 
 /** The topic, group and member that the operations use. They are there at every size. */
 export const TOPIC = 'growth-first'

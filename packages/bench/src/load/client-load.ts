@@ -3,10 +3,10 @@
  * {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}. Each call passes many records, and several calls are under way.
  */
 import { parseArgs } from 'node:util'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { systemClock } from '@ottla/base/time'
+import { openClient } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 
 interface Load {
   readonly bootstrap: string

@@ -7,9 +7,9 @@
  * by the rate without them in the same turn.
  */
 import { parseArgs } from 'node:util'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { systemClock } from '@ottla/base/time'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import { latenciesOf, latencyMs } from '../latency-histogram.ts'
 import { summarize } from '../statistics.ts'
 

@@ -8,10 +8,9 @@
  * --settle-only the program ends at that moment.
  */
 import { parseArgs } from 'node:util'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { BrokerConnection } from '@ottla/client/connection.ts'
+import { NodeNetwork } from '@ottla/base/network'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { BrokerConnection } from '@ottla/client/connection'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ClassicMember, ConsumerMember, type MemberOptions, type Tally } from './group-member.ts'
 

@@ -2,16 +2,20 @@
  * One of the thousands of group members in the bench. It joins, sends heartbeats at its interval, accepts its assignment,
  * and reads nothing. All members count their events in a shared tally.
  */
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import type { BrokerConnection } from '@ottla/client/connection.ts'
+import type { Timer, Timers } from '@ottla/base/time'
+import type { BrokerConnection } from '@ottla/client/connection'
+import {
+  ConsumerProtocolAssignment,
+  ConsumerProtocolSubscription,
+  type ErrorName,
+  encodeVersioned,
+  errorName,
+  type ResponseOf,
+} from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
-import { encodeVersioned } from '@ottla/protocol/versioned.ts'
 
 export interface Tally {
   heartbeats: number

@@ -2,13 +2,13 @@
  * Starts in-memory brokers in this process one after another, as tests do. Prints one line of JSON: the time for loading the
  * modules, the first start, and the median of later starts.
  */
-import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemClock } from '@ottla/base/time'
 import { summarize } from '../statistics.ts'
 
 const LATER_STARTS = 10
 
 async function loadBroker() {
-  return (await import('@ottla/broker/broker.ts')).Broker
+  return (await import('@ottla/broker')).Broker
 }
 
 async function startMs(Broker: Awaited<ReturnType<typeof loadBroker>>): Promise<number> {

@@ -3,7 +3,7 @@
  * second argument. Prints one line of JSON with the cost of each step. Dependencies have to come before the modules that
  * import them, so that each module counts only its own cost.
  */
-import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemClock } from '@ottla/base/time'
 
 const urls = JSON.parse(process.argv[2]!) as string[]
 const bareBytes = process.memoryUsage.rss()
@@ -18,7 +18,7 @@ async function measure<T>(url: string, step: () => Promise<T>): Promise<T> {
 }
 
 for (const url of urls) await measure(url, () => import(url))
-const { Broker } = await import('@ottla/broker/broker.ts')
+const { Broker } = await import('@ottla/broker')
 const broker = await measure('Broker.start', () => Broker.start({ dataDirectory: process.argv[3]!, port: 0 }))
 const residentBytes = process.memoryUsage.rss()
 await broker[Symbol.asyncDispose]()

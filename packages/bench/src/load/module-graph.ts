@@ -16,7 +16,7 @@ registerHooks({
   },
 })
 
-const { Broker } = await import('@ottla/broker/broker.ts')
+const { Broker } = await import('@ottla/broker')
 const broker = await Broker.start({ dataDirectory: process.argv[2]!, port: 0 })
 await broker[Symbol.asyncDispose]()
 process.stdout.write(`${JSON.stringify({ imports })}\n`)

@@ -4,7 +4,7 @@
  */
 import { homedir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
-import type { Disk } from '@ottla/base/disk/disk.ts'
+import type { Disk } from '@ottla/base/disk'
 import { runCommand } from '../child.ts'
 import type { Built } from '../paths.ts'
 

@@ -1,5 +1,5 @@
 /** Rows for Ottla's client: the throughput of a TypeScript program, with the broker and the client on one core each. */
-import { NODE26 } from '../../../../interop/processes.ts'
+import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
 import type { Durability } from '../contestants/contestant.ts'
 import { sourceFile } from '../paths.ts'

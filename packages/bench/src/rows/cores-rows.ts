@@ -3,8 +3,8 @@
  * sends prebuilt requests, so that it takes little of the cores that it shares with them. Each topic is led by one broker.
  */
 import { availableParallelism } from 'node:os'
-import { createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
 import { CONTESTANTS } from '../contestants/all.ts'
 import { startOttla } from '../contestants/ottla.ts'
 import { sampleProcess } from '../process-sample.ts'

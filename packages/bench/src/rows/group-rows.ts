@@ -4,7 +4,7 @@
  * session fails the row. These rows take minutes and measure no throughput, so they run only on request: `npm run bench --
  * --only group`.
  */
-import { NODE26 } from '../../../../interop/processes.ts'
+import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
 import { sourceFile } from '../paths.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'

@@ -2,7 +2,7 @@
  * Rows with Kafka's own kafka-producer-perf-test, which uses the Java client and is usually the first measurement of a
  * broker.
  */
-import { kafkaObstacle, runKafkaTool } from '../../../../interop/apache-kafka.ts'
+import { kafkaObstacle, runKafkaTool } from '../../../../tests/support/apache-kafka.ts'
 import { CommandError } from '../child.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
 import { ACKS_ALL, ACKS_ALL_SYNCED, type Acknowledged, LARGE, type Size, SMALL } from './librdkafka-load.ts'

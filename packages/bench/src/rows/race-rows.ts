@@ -2,7 +2,7 @@
  * The race: Ottla's client beside the other clients for JavaScript, on the same broker. Each client has a row for each workload, next to
  * those of the others, so they take turns. Only on request: `npm run bench -- --only race`.
  */
-import { NODE26 } from '../../../../interop/processes.ts'
+import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
 import { programOf } from '../generators.ts'
 import { sourceFile } from '../paths.ts'

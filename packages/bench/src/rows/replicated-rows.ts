@@ -4,9 +4,10 @@
  * which is the first of them. All brokers, etcd and the generator run on this machine, so on a small one its cores and disk
  * are the limit, not the protocol.
  */
-import { createTopics, deleteTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { EtcdMember } from '../../../../interop/etcd/etcd-process.ts'
+
+import { openClient } from '@ottla/client'
+import { createTopics, deleteTopics } from '@ottla/client/admin'
+import { EtcdMember } from '../../../../tests/support/etcd-process.ts'
 import { runCommand } from '../child.ts'
 import { CONTESTANTS } from '../contestants/all.ts'
 import type { Durability, LiveBroker } from '../contestants/contestant.ts'

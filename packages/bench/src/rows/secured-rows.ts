@@ -2,10 +2,11 @@
  * Rows that show what security costs: the same loads on a broker without it, with access control lists, and with TLS. Each row starts
  * a broker of its own.
  */
-import { createAcls, createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { freePorts } from '../../../../interop/apache-kafka.ts'
-import { CertificateAuthority } from '../../../../interop/certificates.ts'
+
+import { openClient } from '@ottla/client'
+import { createAcls, createTopics } from '@ottla/client/admin'
+import { freePorts } from '../../../../tests/support/apache-kafka.ts'
+import { CertificateAuthority } from '../../../../tests/support/certificates.ts'
 import { CONTESTANTS } from '../contestants/all.ts'
 import type { LiveBroker } from '../contestants/contestant.ts'
 import { startKafkaWith } from '../contestants/kafka.ts'

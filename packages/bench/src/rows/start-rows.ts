@@ -1,7 +1,8 @@
 /** Rows of starts: a broker's process until it serves, the same process when it is idle, and a broker inside a program. */
-import { createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { NODE26 } from '../../../../interop/processes.ts'
+
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
 import type { LiveBroker } from '../contestants/contestant.ts'
 import { sourceFile } from '../paths.ts'

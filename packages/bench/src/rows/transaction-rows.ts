@@ -3,7 +3,7 @@
  * same producers without transactions, which wait at the same places until their messages are acknowledged. With Ottla's client
  * both take turns within one row.
  */
-import { NODE26 } from '../../../../interop/processes.ts'
+import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
 import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'

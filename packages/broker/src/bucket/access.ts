@@ -1,9 +1,9 @@
 /** How the bucket commands reach an object store, and the reads that they share. */
-import type { ObjectEntry, ObjectStore } from '@ottla/base/objects/object-store.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { ManifestObjects } from '../log/remote/manifest-objects.ts'
+
+import type { Random } from '@ottla/base'
+import type { ObjectEntry, ObjectStore } from '@ottla/base/objects'
+import type { Clock, Timers } from '@ottla/base/time'
+import { ManifestObjects } from '@ottla/storage/remote'
 
 export interface BucketAccess {
   readonly store: ObjectStore

@@ -1,12 +1,10 @@
 /** The small segments that the bucket commands add to a partition: in place of lost offsets, and for the end of transactions. */
-import { bytesSource } from '@ottla/base/objects/object-store.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import { BATCH_OVERHEAD, emptiedBatch } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { isSnapshot, storedProducers } from '../log/producers/producer-state.ts'
-import { segmentName } from '../log/remote/object-names.ts'
-import { epochsBetween, type RemoteSegment, segmentFrom } from '../log/remote/remote-segments.ts'
-import { parseAbortedTransactions } from '../log/segment/transaction-index.ts'
+
+import { randomUuid } from '@ottla/base'
+import { bytesSource } from '@ottla/base/objects'
+import { BATCH_OVERHEAD, BatchBuilder, buildEndTransactionBatch, emptiedBatch } from '@ottla/protocol/records'
+import { isSnapshot, parseAbortedTransactions, storedProducers } from '@ottla/storage'
+import { epochsBetween, type RemoteSegment, segmentFrom, segmentName } from '@ottla/storage/remote'
 import { type BucketAccess, objectPart } from './access.ts'
 import { type OffsetRange, type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
 

@@ -1,10 +1,14 @@
 /** Reads what the object store has of a partition: its manifest and the list of its objects. A running leader may change both meanwhile. */
-import { hasFailed, type ObjectEntry } from '@ottla/base/objects/object-store.ts'
-import { MANIFEST_NAME, type Manifest, ManifestError } from '../log/remote/manifest.ts'
-import { MissingChapterError } from '../log/remote/manifest-objects.ts'
-import type { RemoteSegment } from '../log/remote/remote-segments.ts'
-import { objectBytes } from '../log/remote/segment-object.ts'
-import { foldersIn } from '../log/remote/topic-descriptor.ts'
+import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
+import {
+  foldersIn,
+  MANIFEST_NAME,
+  type Manifest,
+  ManifestError,
+  MissingChapterError,
+  objectBytes,
+  type RemoteSegment,
+} from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, manifestsIn, objectsIn } from './access.ts'
 import type { StoredTopic } from './stored-topics.ts'
 

@@ -1,9 +1,7 @@
 /** The objects of a partition that its manifest does not list (partition/remote/quarantine.ts), and the records in them. */
-import { hasFailed } from '@ottla/base/objects/object-store.ts'
-import { nextTurn } from '@ottla/base/time/repeat.ts'
-import { parseManifest } from '../log/remote/manifest.ts'
-import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
-import type { RemoteSegment } from '../log/remote/remote-segments.ts'
+import { hasFailed } from '@ottla/base/objects'
+import { nextTurn } from '@ottla/base/time'
+import { parseManifest, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, objectPart } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'

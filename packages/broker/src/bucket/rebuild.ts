@@ -1,7 +1,8 @@
 /** Writes the manifest of a partition from its objects. It deletes nothing, and replaces only the version that it has read. */
-import { bytesSource } from '@ottla/base/objects/object-store.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import { MANIFEST_NAME } from '../log/remote/manifest.ts'
+
+import { randomUuid } from '@ottla/base'
+import { bytesSource } from '@ottla/base/objects'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { type BucketAccess, manifestsIn, objectPart } from './access.ts'
 import { fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
 import type { RecoveredPartition } from './segment-chain.ts'

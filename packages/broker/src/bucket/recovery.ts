@@ -1,6 +1,5 @@
 /** Decides which objects have the records of a partition, also if its manifest is lost, corrupt or outdated. Changes nothing. */
-import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
-import { type RemoteSegment, segmentsBelow, segmentsFrom } from '../log/remote/remote-segments.ts'
+import { parseObjectName, type RemoteSegment, segmentInName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { conflictsIn, unlistedSegments } from './quarantined-objects.ts'

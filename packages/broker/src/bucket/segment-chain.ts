@@ -1,6 +1,5 @@
 /** Puts segment objects in order without a manifest or a log to compare them with. */
-import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
-import { epochsBetween, type RemoteSegment, segmentsBelow } from '../log/remote/remote-segments.ts'
+import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName, segmentsBelow } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { inferSegment, scanSegment } from './segment-scan.ts'

@@ -1,5 +1,5 @@
 /**
- * Reads a whole segment object (log/remote/segment-object.ts): to check it, or to find what only a lost manifest had. The objects of earlier
+ * Reads a whole segment object (packages/storage/src/remote/segment-object.ts): to check it, or to find what only a lost manifest had. The objects of earlier
  * releases do not record where their parts begin, so these are recognized by their content.
  */
 import {
@@ -8,15 +8,18 @@ import {
   batchLeaderEpoch,
   batchMaxTimestamp,
   checkCrc,
-} from '@ottla/protocol/records/batch.ts'
-import type { EpochStart } from '../log/files/leader-epochs.ts'
-import { isSnapshot } from '../log/producers/producer-state.ts'
-import { parseObjectName } from '../log/remote/object-names.ts'
-import type { PartSizes, RemoteSegment } from '../log/remote/remote-segments.ts'
-import { scanBatches } from '../log/segment/batch-scan.ts'
-import { OFFSET_ENTRY_BYTES, OffsetIndex } from '../log/segment/offset-index.ts'
-import { TIME_ENTRY_BYTES, TimeIndex } from '../log/segment/time-index.ts'
-import { TRANSACTION_ENTRY_BYTES } from '../log/segment/transaction-index.ts'
+} from '@ottla/protocol/records'
+import {
+  type EpochStart,
+  isSnapshot,
+  OFFSET_ENTRY_BYTES,
+  OffsetIndex,
+  scanBatches,
+  TIME_ENTRY_BYTES,
+  TimeIndex,
+  TRANSACTION_ENTRY_BYTES,
+} from '@ottla/storage'
+import { type PartSizes, parseObjectName, type RemoteSegment } from '@ottla/storage/remote'
 import { type BucketAccess, objectFile, objectPart } from './access.ts'
 import type { PartitionFolder } from './partition-folder.ts'
 

@@ -5,13 +5,11 @@
  * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. The controller deletes it
  * first when it sweeps the folder as that of an unknown topic, so the copy is intact as long as it exists.
  */
-import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import { parseObjectName, segmentName } from '../log/remote/object-names.ts'
-import type { RemoteSegment } from '../log/remote/remote-segments.ts'
-import { objectBytes } from '../log/remote/segment-object.ts'
-import { ORIGIN_NAME } from '../log/remote/topic-descriptor.ts'
-import { newUuid } from '../metadata/image/new-uuid.ts'
+
+import { randomUuid } from '@ottla/base'
+import { bytesSource, hasFailed } from '@ottla/base/objects'
+import { newUuid } from '@ottla/metadata'
+import { ORIGIN_NAME, objectBytes, parseObjectName, type RemoteSegment, segmentName } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, manifestsIn, objectFile } from './access.ts'
 import { closingMarkers, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'

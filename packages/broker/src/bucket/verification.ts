@@ -1,9 +1,6 @@
 /** Compares the manifest of a partition with its objects. Changes nothing. A request that fails is reported as that, and never as a loss. */
-import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { ManifestError } from '../log/remote/manifest.ts'
-import { parseObjectName, segmentInName } from '../log/remote/object-names.ts'
-import type { RemoteSegment } from '../log/remote/remote-segments.ts'
-import { objectBytes } from '../log/remote/segment-object.ts'
+import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { ManifestError, objectBytes, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError } from './access.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
 import { quarantinedIn, unlistedSegments } from './quarantined-objects.ts'

@@ -3,7 +3,7 @@
  * changes of the metadata image. It has typed getters for settings that the broker uses, and `text`, `int` … for the others.
  */
 import { resolve } from 'node:path'
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { ConfigKey } from './key.ts'
 import type { Listener } from './listeners.ts'
 import { BROKER_KEYS, brokerSynonyms } from './tables.ts'

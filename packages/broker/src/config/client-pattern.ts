@@ -1,7 +1,7 @@
 /** Regular expressions of clients, in requests and in settings: RE2's syntax, so that no expression takes more than linear time. */
 
-import { LazyModule } from '@ottla/base/lazy-module.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { LazyModule } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { type PatternSize, patternSize } from './pattern-size.ts'
 
 type Re2js = typeof import('re2js')

@@ -4,8 +4,8 @@
  */
 import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
-import { problemBetweenBrokers } from './broker-login.ts'
 import { lockedOutBecause } from './connection-limits.ts'
+import { problemBetweenBrokers } from './inter-broker-credentials.ts'
 import { MetadataStoreProblem, metadataStorePlace } from './metadata-store.ts'
 import { ObjectStoreProblem, objectStorePlace } from './object-store-place.ts'
 import { items } from './values.ts'

@@ -1,7 +1,7 @@
 /** Broker settings that can change while the broker runs: which settings, the allowed values, and the values in an image. */
 
-import { nearest } from '@ottla/base/nearest.ts'
-import { dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
+import { nearest } from '@ottla/base'
+import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import { type BrokerConfig, type DynamicOverrides, NO_OVERRIDES } from './broker-config.ts'
 import type { ConfigKey } from './key.ts'
 import { BROKER_DYNAMIC_ONLY_KEYS, BROKER_KEYS } from './tables.ts'

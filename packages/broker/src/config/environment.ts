@@ -2,7 +2,7 @@
  * Settings from environment variables, in the form of Apache Kafka's container image: KAFKA_NUM_PARTITIONS is
  * num.partitions. Two underscores stand for one underscore, three for a minus.
  */
-import { editDistance } from '@ottla/base/nearest.ts'
+import { editDistance } from '@ottla/base'
 import { BROKER_KEYS } from './tables.ts'
 import { isKnownBesides } from './unsupported.ts'
 

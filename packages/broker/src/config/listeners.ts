@@ -4,7 +4,7 @@
  *
  * Controller listeners are accepted and left out: the controller runs inside the broker, and no one connects to it.
  */
-import type { SecurityProtocol } from '../metadata/image/metadata-image.ts'
+import type { SecurityProtocol } from '@ottla/metadata'
 import { items } from './values.ts'
 
 export interface Listener {

@@ -2,9 +2,7 @@
  * Builds a BrokerConfig from the texts of configuration files and the command line. Reads no files itself. Later values win:
  * defaults, then files in their order, then overrides.
  */
-import { namesProvider, variablesIn } from '@ottla/base/config-providers.ts'
-import { editDistance, nearest } from '@ottla/base/nearest.ts'
-import { PropertiesError, parseProperties } from '@ottla/base/properties.ts'
+import { editDistance, namesProvider, nearest, PropertiesError, parseProperties, variablesIn } from '@ottla/base'
 import { BrokerConfig } from './broker-config.ts'
 import { brokenRules } from './constraints.ts'
 import { listenerNames, MECHANISMS, mechanismsOf, OF_MECHANISM, PREFIX, parted } from './listener-settings.ts'

@@ -16,7 +16,7 @@
  *
  * Credentials are not part of it: the environment, files and roles have them, as for all tools of AWS.
  */
-import type { S3Place } from '@ottla/base/objects/s3-client.ts'
+import type { S3Place } from '@ottla/base/objects/s3'
 
 export type ObjectStorePlace = { readonly type: 'directory'; readonly path: string } | BucketPlace
 

@@ -16,7 +16,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
-  // For tests: 500 segments of a chapter take a millisecond (log/remote/manifest.ts).
+  // For tests: 500 segments of a chapter take a millisecond (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
   // The default is true where all versions that can join the cluster know it (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),

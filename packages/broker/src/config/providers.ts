@@ -4,11 +4,13 @@
  */
 import {
   ConfigProviders,
+  PropertiesError,
+  type Property,
   ProviderSettingsError,
   type ProviderSources,
+  parseProperties,
   variablesIn,
-} from '@ottla/base/config-providers.ts'
-import { PropertiesError, type Property, parseProperties } from '@ottla/base/properties.ts'
+} from '@ottla/base'
 import { ConfigError, type ConfigFile, type ConfigSources } from './load.ts'
 
 type Given = Pick<ConfigSources, 'files'> & { readonly settings?: { readonly [name: string]: string } }

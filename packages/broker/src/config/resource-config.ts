@@ -1,7 +1,7 @@
 /** Checks the settings of groups and of client metrics subscriptions. */
 
-import { nearest } from '@ottla/base/nearest.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
+import { nearest } from '@ottla/base'
+import type { ProtocolError } from '@ottla/protocol'
 import { STREAMS_ASSIGNOR } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { clientPattern } from './client-pattern.ts'

@@ -2,8 +2,7 @@
  * The effective settings of a topic: its own values, otherwise the matching settings of the broker, otherwise the defaults.
  * Also checks the values that a topic may have.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { nearest } from '@ottla/base/nearest.ts'
+import { assert, nearest } from '@ottla/base'
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting } from './broker-config.ts'
 import type { BrokerSynonym, ConfigKey } from './key.ts'
 import { TOPIC_KEYS } from './tables.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { batchOf, fetchOne, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 
 const SEQUENCE_MAX = 0x7fff_ffff
 

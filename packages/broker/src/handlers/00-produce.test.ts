@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
+import type { MemoryDisk } from '@ottla/base/disk'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { batchAttributes, batchMaxTimestamp, checkCrc, compressionOf, sealCrc } from '@ottla/protocol/records/batch.ts'
-import type { RawClient } from '../testing/raw-client.ts'
+import { batchAttributes, batchMaxTimestamp, checkCrc, compressionOf, sealCrc } from '@ottla/protocol/records'
 import {
   batchOf,
   fetchOne,
@@ -16,7 +15,8 @@ import {
   produceRequest,
   type Settings,
   StillWorld,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 
 /** A broker with the topic `t` and a client. */
 async function open(options: { settings?: Settings; configs?: Settings; partitions?: number; disk?: MemoryDisk } = {}) {

@@ -10,11 +10,10 @@
  * - they may begin a transaction at their partition, and the transaction's coordinator has to agree
  *   (produce/transactional-batches.ts).
  */
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import { freeBuffer } from '@ottla/base'
+import type { TopicImage } from '@ottla/metadata'
+import { type ErrorName, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorMessage } from '@ottla/protocol/errors.ts'
-import type { TopicImage } from '../metadata/image/metadata-image.ts'
 import type { RequestInspections } from '../partition/leader/batch-inspector.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
 import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { batchOf, type FetchInput, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, type FetchInput, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 
 const VERSION = 12
 type Input = Partial<FetchInput>

@@ -1,13 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { decodeResponse, errorName, type ResponseOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { decodeResponse } from '@ottla/protocol/frame.ts'
-import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
-import type { RawClient } from '../testing/raw-client.ts'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import {
   batchOf,
   type FetchOptions,
@@ -15,7 +12,8 @@ import {
   produceOne,
   produceRequest,
   StillWorld,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 
 const VERSION = 12
 type Reply = ResponseOf<typeof Fetch>

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { batchBaseOffset, batchesIn } from '@ottla/protocol/records/batch.ts'
-import type { RawClient } from '../testing/raw-client.ts'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import {
   batchOf,
   type FetchInput,
@@ -17,7 +16,8 @@ import {
   produceRequest,
   type Settings,
   StillWorld,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 import { TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 async function open(options: { partitions?: number; settings?: Settings } = {}) {

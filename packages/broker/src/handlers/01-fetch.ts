@@ -8,10 +8,9 @@
  *
  * Difference from Kafka: batches are never cut, so no reply ends with a partial batch.
  */
+
+import { errorCode, type RequestOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import { userOf } from '../quotas/client-quotas.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { FetchOperation } from './fetch/fetch-operation.ts'

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import type { Codec } from '@ottla/protocol/records/compression.ts'
-import { testBatch } from '../log/testing.ts'
-import { call } from '../testing/admin-harness.ts'
-import { PartitionsFixture } from '../testing/partitions-fixture.ts'
-import { type RawClient, requestBytes } from '../testing/raw-client.ts'
+import type { Codec } from '@ottla/protocol/records'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { call } from '../testing/admin-fixture.ts'
 import {
   batchOf,
   fetchRequest,
@@ -18,7 +16,9 @@ import {
   produceRequest,
   type Settings,
   StillWorld,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import { PartitionsFixture } from '../testing/partitions-fixture.ts'
+import { type RawClient, requestBytes } from '../testing/raw-client.ts'
 import { listOffsets } from './02-list-offsets.ts'
 
 const [LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, PENDING_UPLOAD] = [-1, -2, -3, -4, -5, -6]

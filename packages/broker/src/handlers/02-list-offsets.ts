@@ -16,9 +16,9 @@
  *
  * A search by time reads the log. The searches of one request run one after the other.
  */
+
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { DeletedTopics } from '../metadata/image/deleted-topics.ts'
-import { call, type Denied, errorsOf } from '../testing/admin-harness.ts'
+import { deferred } from '@ottla/base'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { DeletedTopics } from '@ottla/metadata'
+import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
 import { metadata } from './03-metadata.ts'
 

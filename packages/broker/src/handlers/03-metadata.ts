@@ -11,22 +11,21 @@
  * The controller id in the reply is this broker's, unless it is fenced: every broker accepts admin requests.
  */
 
-import { deferred } from '@ottla/base/deferred.ts'
-import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { automaticTopic } from '../metadata/controller/internal-topics.ts'
-import type { DeletedTopics } from '../metadata/image/deleted-topics.ts'
+import { deferred } from '@ottla/base'
 import {
   aliveBrokers,
+  type DeletedTopics,
   endpointOf,
   isInternalTopic,
   type MetadataImage,
   NO_LEADER,
   type TopicImage,
+  topicNameProblem,
   ZERO_UUID,
-} from '../metadata/image/metadata-image.ts'
-import { topicNameProblem } from '../metadata/image/topic-names.ts'
+} from '@ottla/metadata'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { automaticTopic } from '../cluster/controller/internal-topics.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import {
@@ -40,7 +39,7 @@ import {
 import { authorizedOperations, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
-import { payerOf } from './request/payer.ts'
+import { payerOf } from './request/quota-entity.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof Metadata>

@@ -2,9 +2,9 @@
  * OffsetCommit (8): stores offsets of a group. An error of one partition does not affect the others. An error of the group
  * applies to all partitions that were not refused before.
  */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import { imageWith, topicIdOf } from '../coordinator/group/testing/transcript.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { call, type Denied } from '../testing/admin-fixture.ts'
 import { GroupBroker, groupsIn } from '../testing/group-broker.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 

@@ -2,10 +2,17 @@
  * OffsetFetch (9): committed offsets of one group up to version 7, and of several groups from version 8 on, each with its
  * own error. Neither the group nor the partitions need to exist: the answer is offset −1 without an error.
  */
+
+import { type MetadataImage, ZERO_UUID } from '@ottla/metadata'
+import {
+  type ErrorName,
+  errorCode,
+  errorName,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { type MetadataImage, ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type Failure, neverLogged, type ServedApi, serve } from './request/served-api.ts'

@@ -4,10 +4,10 @@
  * answers COORDINATOR_NOT_AVAILABLE; here the answer waits for the topic.
  * Only brokers ask for the coordinators of share partitions.
  */
+
+import { endpointOf, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+import { type ErrorName, errorCode, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol/errors.ts'
-import { endpointOf, type MetadataImage, type PartitionImage } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { leaderState } from './partitions/topic-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,7 +1,7 @@
 /** DescribeMirrors (10000), of Ottla: how far the mirror partitions that this broker leads are. */
+
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
-import { ACCEPT, REJECT, RELEASE, ShareWorld } from '../testing/share-world.ts'
+import { errorName } from '@ottla/protocol'
+import { call, type Denied } from '../testing/admin-fixture.ts'
+import { ACCEPT, REJECT, RELEASE, ShareWorld } from '../testing/share-fixture.ts'
 import { describeShareRecords } from './10001-describe-share-records.ts'
 
 async function described(world: ShareWorld, groupId: string, denied: Denied = []) {

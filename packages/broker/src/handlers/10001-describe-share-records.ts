@@ -1,6 +1,7 @@
 /** DescribeShareRecords (10001), of Ottla: which records a share group has in flight in the partitions that this broker leads. */
+
+import { errorCode } from '@ottla/protocol'
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 

@@ -1,7 +1,7 @@
 /** DescribeRemoteLogs (10002), of Ottla: what the object store has of the tiered partitions that this broker leads. */
+
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

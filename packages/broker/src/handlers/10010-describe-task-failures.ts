@@ -1,6 +1,7 @@
 /** DescribeTaskFailures (10010), of Ottla: the background tasks of this broker that are failing. */
+
+import { errorCode } from '@ottla/protocol'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

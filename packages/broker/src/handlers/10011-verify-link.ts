@@ -1,7 +1,7 @@
 /** VerifyLink (10011), of Ottla: compares this cluster with the source of a link. `link/comparison.ts` does the work. */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'

@@ -2,8 +2,9 @@
  * JoinGroup (11): joins a classic group and takes part in its rebalance. The reply comes by the ticket when all members have
  * joined, which may take minutes: see `announceGeneration` in coordinator/group/classic/rebalance.ts.
  */
+
+import { errorName } from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { joinRefusal } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'

@@ -2,9 +2,9 @@
  * Heartbeat (12): keeps a member in a classic group, and tells it about a rebalance. While the group is being loaded the
  * answer is no error, because an error would make the member join again without need.
  */
+
+import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'

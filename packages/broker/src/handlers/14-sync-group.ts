@@ -1,6 +1,7 @@
 /** SyncGroup (14): takes the assignment from the group's leader, and then answers the ticket of each member with its own part. */
+
+import { errorName } from '@ottla/protocol'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { syncRefusal } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'

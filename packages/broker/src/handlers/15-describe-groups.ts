@@ -1,7 +1,7 @@
 /** DescribeGroups (15): groups of the classic protocol with their members. */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { authorizedOperations, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

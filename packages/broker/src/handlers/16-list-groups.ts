@@ -2,9 +2,9 @@
  * ListGroups (16): the groups that this broker coordinates. A client that may describe the cluster sees all groups, any
  * other client those that it may describe.
  */
+
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

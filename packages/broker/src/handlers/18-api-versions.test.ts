@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { SUPPORTED_FEATURES } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
-import { SUPPORTED_FEATURES } from '../metadata/image/features.ts'
-import { type Settings, StillWorld } from '../testing/still-world.ts'
+import { type Settings, StillWorld } from '../testing/broker-fixture.ts'
 
 const HELLO = { clientSoftwareName: 'test', clientSoftwareVersion: '1.0' }
 

@@ -4,9 +4,9 @@
  * An unknown version of this request is answered in version 0, with UNSUPPORTED_VERSION and the range of this API alone
  * (KIP-511). `handlers/dispatch/dispatcher` does so before it parses anything else.
  */
+
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf, type VersionRange } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
-import type { RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'
 import { verifyPrincipal } from './request/forwarded-principal.ts'

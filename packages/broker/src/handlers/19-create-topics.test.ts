@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { call, type Denied, errorsOf } from '../testing/admin-harness.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
 import { createTopics } from './19-create-topics.ts'
 

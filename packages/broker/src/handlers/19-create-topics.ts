@@ -2,18 +2,18 @@
  * CreateTopics (19): answers for each topic, once it can be used on this broker; Kafka answers a little earlier. The
  * controller checks names, settings and placement. The checks here need the request or the client.
  */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { CreatedTopic, CreateTopic } from '../metadata/commands/controller-client.ts'
-import { pauseOf } from '../metadata/commands/mutation-quota.ts'
+import type { CreatedTopic, CreateTopic } from '../cluster/commands/controller-client.ts'
+import { pauseOf } from '../cluster/commands/mutation-quota.ts'
 import { topicEntries } from './config/config-entries.ts'
 import { logIgnoredSettings } from './config/ignored-settings.ts'
 import { duplicates, errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-rights.ts'
-import { payerOf } from './request/payer.ts'
+import { mayCreateTopic } from './request/creation-authorization.ts'
+import { payerOf } from './request/quota-entity.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof CreateTopics>

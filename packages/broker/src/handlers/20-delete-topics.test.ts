@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { emptyImage, type MetadataImage, ZERO_UUID } from '../metadata/image/metadata-image.ts'
-import { call, type Denied, errorsOf } from '../testing/admin-harness.ts'
+import { emptyImage, type MetadataImage, ZERO_UUID } from '@ottla/metadata'
+import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
 import { deleteTopics } from './20-delete-topics.ts'
 

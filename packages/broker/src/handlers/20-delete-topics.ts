@@ -3,16 +3,16 @@
  * gone from this broker's metadata; their files are removed later. The reply keeps the order of the request, which Kafka's
  * does not.
  */
+
+import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
+import { errorWithoutStack, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorWithoutStack, ProtocolError } from '@ottla/protocol/errors.ts'
-import { pauseOf } from '../metadata/commands/mutation-quota.ts'
-import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '../metadata/image/metadata-image.ts'
+import { pauseOf } from '../cluster/commands/mutation-quota.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { payerOf } from './request/payer.ts'
+import { payerOf } from './request/quota-entity.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof DeleteTopics>

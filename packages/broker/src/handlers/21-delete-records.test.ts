@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
+import { batchOf, fetchOne, produceOne, produceRequest, type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, produceOne, produceRequest, type Settings, StillWorld } from '../testing/still-world.ts'
 import { deletedEverywhere } from './21-delete-records.ts'
 
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {

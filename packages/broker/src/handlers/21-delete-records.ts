@@ -4,11 +4,10 @@
  * removed from the disk.
  */
 
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { deferred } from '@ottla/base'
+import type { Timers } from '@ottla/base/time'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { emptyImage } from '@ottla/metadata'
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { ProducerIds } from '../metadata/commands/producer-ids.ts'
-import { emptyImage } from '../metadata/image/metadata-image.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { ProducerIds } from '../cluster/commands/producer-ids.ts'
+import { call, type Denied } from '../testing/admin-fixture.ts'
+import { type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import { brokerConfig } from '../testing/memory-broker.ts'
-import { type Settings, StillWorld } from '../testing/still-world.ts'
 import { initProducerId } from './22-init-producer-id.ts'
 
 const PLAIN = { transactionalId: null, transactionTimeoutMs: 1000 }

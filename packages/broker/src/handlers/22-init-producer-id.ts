@@ -2,9 +2,9 @@
  * InitProducerId (22): gives an idempotent producer its id, with epoch 0. A producer with a transactional id gets the id and
  * the next epoch from the coordinator of that id, which fences the producer that had them before.
  */
+
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerConfig } from '../config.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/still-world.ts'
+import { call, type Denied } from '../testing/admin-fixture.ts'
+import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
 import { offsetForLeaderEpoch } from './23-offset-for-leader-epoch.ts'
 
 async function open() {

@@ -2,9 +2,9 @@
  * OffsetForLeaderEpoch (23): where an epoch ended, so that a client finds out whether its position was lost in a
  * change of leaders (KIP-320). Only the leader answers.
  */
+
+import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

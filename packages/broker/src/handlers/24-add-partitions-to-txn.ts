@@ -2,11 +2,11 @@
  * AddPartitionsToTxn (24). Up to version 3 a producer names the partitions that it is about to write to; one that may not be
  * added fails all of them. From version 4 on the leaders of partitions ask, for several transactions at once.
  */
+
+import { isInternalTopic } from '@ottla/metadata'
+import { type ErrorName, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { eachPartition, enlist, partitionsOf } from '../coordinator/transaction/add-partitions.ts'
-import { isInternalTopic } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'

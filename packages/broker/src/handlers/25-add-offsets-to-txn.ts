@@ -1,7 +1,7 @@
 /** AddOffsetsToTxn (25): adds the partition in which a group's offsets are stored to the transaction. */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { OFFSETS_TOPIC } from '../coordinator/group/group-coordinator.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -2,9 +2,9 @@
  * EndTxn (26): commits or aborts a transaction. The reply is sent as soon as the decision is stored; the partitions get their
  * markers in the background. From version 5 on it names the producer id and epoch of the next transaction (KIP-890).
  */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'

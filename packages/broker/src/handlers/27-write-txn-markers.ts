@@ -2,8 +2,9 @@
  * WriteTxnMarkers (27): writes the end of transactions into partitions. Transaction coordinators ask for it, and operators who
  * end a transaction that hangs.
  */
+
+import { ProtocolError } from '@ottla/protocol'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { markPartitions } from '../coordinator/transaction/write-markers.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -2,9 +2,9 @@
  * TxnOffsetCommit (28): stores offsets of a group that count once the producer's transaction is committed. Partitions that are
  * refused do not hold up the others; what the coordinators say holds for all that are left.
  */
+
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { TransactionalCommitCall } from '../coordinator/group/offset-requests.ts'
 import type { CommitReply } from '../coordinator/group/offsets-of-groups.ts'
 import type { ClientProtocol } from '../coordinator/transaction/leader-transactions.ts'

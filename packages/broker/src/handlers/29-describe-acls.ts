@@ -1,7 +1,8 @@
 /** DescribeAcls (29): the entries of access control lists that a filter finds, by resource pattern. */
+
+import { findAcls } from '@ottla/metadata'
+import type { ResponseInputOf } from '@ottla/protocol'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { findAcls } from '../metadata/image/acl-filters.ts'
 import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

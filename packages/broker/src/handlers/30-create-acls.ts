@@ -10,11 +10,12 @@ import {
   type Acl,
   isOfClients,
   nameOfCode,
-} from '@ottla/protocol/acls.ts'
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ControllerClient } from '../metadata/commands/controller-client.ts'
+import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { isHostOfClients } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { checkAclRequest, refuseUnknown } from './request/acl-requests.ts'

@@ -1,9 +1,7 @@
 /** DeleteAcls (31): removes the entries that filters find, and names them. */
-import type { Acl, AclFilter } from '@ottla/protocol/acls.ts'
+import { type Acl, type AclFilter, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ControllerClient } from '../metadata/commands/controller-client.ts'
+import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

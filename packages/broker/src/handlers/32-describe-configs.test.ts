@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AlteredResourceType } from '../metadata/commands/controller-client.ts'
-import { call, type Denied, errorsOf } from '../testing/admin-harness.ts'
+import type { AlteredResourceType } from '../cluster/commands/controller-client.ts'
+import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
 import { describeConfigs } from './32-describe-configs.ts'
 

@@ -2,12 +2,11 @@
  * DescribeConfigs (32): the effective settings of topics, this broker, all brokers (""), groups and client metrics, each
  * with its source. The documentation of settings is Ottla's own, and is loaded when it is first requested.
  */
+
+import { dynamicConfig, topicNameProblem } from '@ottla/metadata'
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { ConfigType } from '../config.ts'
-import { dynamicConfig } from '../metadata/image/metadata-image.ts'
-import { topicNameProblem } from '../metadata/image/topic-names.ts'
 import {
   brokerEntries,
   type ConfigEntry,

@@ -2,8 +2,9 @@
  * AlterConfigs (33), the predecessor of IncrementalAlterConfigs: replaces all settings of a resource. Settings that the
  * request does not name are removed.
  */
+
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { changeConfigs, failedChanges, SET } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call } from '../testing/admin-harness.ts'
-import { StillWorld } from '../testing/still-world.ts'
+import { call } from '../testing/admin-fixture.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import { alterReplicaLogDirs } from './34-alter-replica-log-dirs.ts'
 
 test('a replica may be wished where it is, and nowhere else', async () => {

@@ -3,9 +3,8 @@
  * carries out a plan that names log directories, as its own plan for a rollback does. Replicas do not move between directories.
  */
 import { resolve } from 'node:path'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call } from '../testing/admin-harness.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/still-world.ts'
+import { call } from '../testing/admin-fixture.ts'
+import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
 import { describeLogDirs } from './35-describe-log-dirs.ts'
 
 async function open(settings: { [name: string]: string } = {}) {

@@ -3,9 +3,8 @@
  * disks, from version 5 on whether they take new partitions. Partitions that are not on this broker are missing in the reply.
  */
 import { resolve } from 'node:path'
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'

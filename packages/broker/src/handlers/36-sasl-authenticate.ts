@@ -1,9 +1,10 @@
 /**
- * SaslAuthenticate (36): here only for clients that are logged in already, or whose listener has no SASL. network/sasl-login.ts answers all
+ * SaslAuthenticate (36): here only for clients that are logged in already, or whose listener has no SASL. network/sasl-authenticator.ts answers all
  * others.
  */
+
+import { ProtocolError } from '@ottla/protocol'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 export function saslAuthenticate(): ServedApi<typeof SaslAuthenticate> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { call, type Denied, errorsOf } from '../testing/admin-harness.ts'
+import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
 import { createPartitions } from './37-create-partitions.ts'
 

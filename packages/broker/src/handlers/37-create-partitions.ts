@@ -2,14 +2,14 @@
  * CreatePartitions (37): adds partitions to topics. The controller checks counts and assignments. Answers when the
  * partitions can be used on this broker.
  */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { pauseOf } from '../metadata/commands/mutation-quota.ts'
+import { pauseOf } from '../cluster/commands/mutation-quota.ts'
 import { duplicates, errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { payerOf } from './request/payer.ts'
+import { payerOf } from './request/quota-entity.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof CreatePartitions>

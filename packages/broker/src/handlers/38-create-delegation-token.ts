@@ -1,8 +1,8 @@
 /** CreateDelegationToken (38): creates a token with which programs log in instead of their user (KIP-48). */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CreateDelegationToken } from '@ottla/protocol/apis/38-create-delegation-token.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { tokenHmac } from '../security/sasl/token-logins.ts'
+import { tokenHmac } from '../security/sasl/scram-credential-lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

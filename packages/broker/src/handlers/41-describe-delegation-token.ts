@@ -2,10 +2,10 @@
  * DescribeDelegationToken (41): the tokens that the client owns, may renew, or has the right to see. There may be thousands, so they are
  * looked at in slices between the turns of the event loop.
  */
-import { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
+import { SlicedJobs } from '@ottla/base/time'
+import type { MetadataImage, TokenImage } from '@ottla/metadata'
+import type { ResponseInputOf } from '@ottla/protocol'
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import type { MetadataImage, TokenImage } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

@@ -1,7 +1,7 @@
 /** DeleteGroups (42): removes empty groups of all kinds with their offsets. Each group has its own result. */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { askPermitted } from './request/group-requests.ts'

@@ -2,10 +2,18 @@
  * ElectLeaders (43): elects the preferred leader of partitions, or the live replica that has the most even if it is not in sync
  * (unclean), KIP-183 and KIP-460. Answers once this broker knows the new leaders. Version 0 has preferred elections only.
  */
+
+import {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  errorName,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorMessage, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ElectedPartition } from '../metadata/commands/controller-client.ts'
+import type { ElectedPartition } from '../cluster/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

@@ -2,8 +2,9 @@
  * IncrementalAlterConfigs (44): sets and removes settings of topics, brokers, groups and client metrics, and changes lists
  * in them.
  */
+
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
 import { changeConfigs, failedChanges } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'

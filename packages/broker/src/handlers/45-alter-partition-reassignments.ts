@@ -2,9 +2,9 @@
  * AlterPartitionReassignments (45): assigns other replicas to partitions, or cancels that (KIP-455, KIP-860). Answers once
  * this broker knows of the change. The new replicas then copy the records, see ListPartitionReassignments.
  */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

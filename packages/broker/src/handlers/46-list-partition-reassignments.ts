@@ -2,9 +2,9 @@
  * ListPartitionReassignments (46): the reassignments that are under way, as the controller knows them. Other partitions are
  * left out (KIP-455).
  */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { imageWith } from '../coordinator/group/testing/transcript.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { call, type Denied } from '../testing/admin-fixture.ts'
 import { GroupBroker, groupsIn } from '../testing/group-broker.ts'
 import { offsetDelete } from './47-offset-delete.ts'
 

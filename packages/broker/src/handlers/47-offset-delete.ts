@@ -2,9 +2,9 @@
  * OffsetDelete (47): removes committed offsets of topics to which no member of the group is subscribed. The coordinator is
  * asked even if no partition is left after the checks: the reply has to say whether the group exists and may lose offsets.
  */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { DeleteReply } from '../coordinator/group/offset-requests.ts'
 import { type CheckedTopic, checkTopics, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

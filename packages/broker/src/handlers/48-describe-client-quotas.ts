@@ -1,8 +1,14 @@
 /** DescribeClientQuotas (48): the client quotas of the entities that match all given components. */
+
+import {
+  ProtocolError,
+  QUOTA_ENTITY_TYPES,
+  type QuotaEntity,
+  type QuotaEntityType,
+  type QuotaName,
+  type RequestOf,
+} from '@ottla/protocol'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaEntityType, type QuotaName } from '@ottla/protocol/quotas.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

@@ -2,9 +2,10 @@
  * AlterClientQuotas (49): changes the quotas of users, client ids and addresses. Good entries are changed although others are
  * refused.
  */
+
+import { ProtocolError } from '@ottla/protocol'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { AlterQuotas, ControllerClient } from '../metadata/commands/controller-client.ts'
+import type { AlterQuotas, ControllerClient } from '../cluster/commands/controller-client.ts'
 import { isAddress } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'

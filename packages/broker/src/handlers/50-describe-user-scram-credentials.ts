@@ -1,9 +1,9 @@
 /** DescribeUserScramCredentials (50): which users have SCRAM credentials, and for which mechanisms. Never the credentials. */
+
+import type { ScramUser } from '@ottla/metadata'
+import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { SCRAM_CODES } from '@ottla/protocol/sasl/scram-codes.ts'
-import type { ScramUser } from '../metadata/image/metadata-image.ts'
+import { SCRAM_CODES } from '@ottla/protocol/sasl'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { duplicates } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -2,13 +2,12 @@
  * AlterUserScramCredentials (51): sets and deletes what users log in with. Clients send no password, but a salted hash of it, and
  * only keys that are made from that are stored.
  */
+
+import { scramUserKey } from '@ottla/metadata'
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '@ottla/protocol/sasl/scram.ts'
-import { scramOfCode } from '@ottla/protocol/sasl/scram-codes.ts'
-import type { ScramChange } from '../metadata/commands/controller-client.ts'
-import { scramUserKey } from '../metadata/image/metadata-image.ts'
+import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN, scramOfCode } from '@ottla/protocol/sasl'
+import type { ScramChange } from '../cluster/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { scramUser } from '../security/sasl/scram-users.ts'
 import { errorFields } from './request/admin-replies.ts'

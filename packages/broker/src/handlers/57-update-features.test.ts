@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { encodeFeatures, FEATURES_KEY } from '../metadata/image/documents.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { encodeFeatures, FEATURES_KEY } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
+import { call, type Denied } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
 import { updateFeatures } from './57-update-features.ts'
 

@@ -3,10 +3,10 @@
  * at the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade is possible from version 1 on,
  * as Kafka's controller ignores the `allowDowngrade` of version 0.
  */
+
+import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { FeatureUpdate } from '../metadata/commands/controller-client.ts'
+import type { FeatureUpdate } from '../cluster/commands/controller-client.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

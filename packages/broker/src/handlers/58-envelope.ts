@@ -1,6 +1,6 @@
 /**
- * Envelope (58): a command that another broker forwards to the controller (metadata/commands/forwarded-call.ts), or the proof
- * that the other side is a broker of this cluster (metadata/commands/introduction.ts). With an authorizer only brokers may
+ * Envelope (58): a command that another broker forwards to the controller (cluster/commands/forwarded-call.ts), or the proof
+ * that the other side is a broker of this cluster (cluster/commands/introduction.ts). With an authorizer only brokers may
  * send commands. Without one, every client that reaches the listener of `inter.broker.listener.name` can do so.
  *
  * As in Kafka, the authorizer of the controller decides whether the client that asked the other broker may have the command
@@ -12,10 +12,11 @@
  * | names none, and has an authorizer | carries the command out: the broker has checked the client, or asks for itself |
  * | names none, and has no authorizer | carries out only what brokers ask for themselves |
  */
+
+import { controlsAccess, isInternalTopic, type MetadataImage } from '@ottla/metadata'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { type ControllerClient, notController } from '../metadata/commands/controller-client.ts'
+import { type ControllerClient, notController } from '../cluster/commands/controller-client.ts'
 import {
   type ControllerMethod,
   carryOutAllowed,
@@ -24,14 +25,13 @@ import {
   type ForwardedCall,
   failAll,
   type Result,
-} from '../metadata/commands/forwarded-call.ts'
-import { introducedBroker } from '../metadata/commands/introduction.ts'
-import { controlsAccess, isInternalTopic, type MetadataImage } from '../metadata/image/metadata-image.ts'
+} from '../cluster/commands/forwarded-call.ts'
+import { introducedBroker } from '../cluster/commands/introduction.ts'
 import { type AclOperation, CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
 import { unauthorized } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-rights.ts'
+import { mayCreateTopic } from './request/creation-authorization.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {

@@ -3,10 +3,10 @@
  * people look at this answer. Metadata names the broker that answers, because clients send requests to the controller that they
  * find there.
  */
+
+import { endpointOf } from '@ottla/metadata'
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { endpointOf } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { controllerFor, isOnline } from './partitions/topic-partitions.ts'
 import { authorizedOperations, errorFields, OPERATIONS_NOT_ASKED } from './request/admin-replies.ts'

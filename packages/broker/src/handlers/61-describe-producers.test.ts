@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call } from '../testing/admin-harness.ts'
-import { batchOf, NOW_MS, produceOne, StillWorld } from '../testing/still-world.ts'
+import { call } from '../testing/admin-fixture.ts'
+import { batchOf, NOW_MS, produceOne, StillWorld } from '../testing/broker-fixture.ts'
 import { describeProducers } from './61-describe-producers.ts'
 
 const IDEMPOTENT = { producerId: 7, producerEpoch: 2 }

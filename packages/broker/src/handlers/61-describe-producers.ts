@@ -2,10 +2,11 @@
  * DescribeProducers (61): the idempotent producers that a partition knows, and the start of their open transactions
  * (KIP-664). Admin clients ask the leader unless they name a broker. Every replica answers from its own log.
  */
+
+import { topicNameProblem } from '@ottla/metadata'
+import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
-import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol/errors.ts'
-import type { DescribedProducer } from '../log/producers/producer-state.ts'
-import { topicNameProblem } from '../metadata/image/topic-names.ts'
+import type { DescribedProducer } from '@ottla/storage'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { brokerKey, encodeBroker } from '../metadata/image/documents.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { brokerKey, encodeBroker } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
+import { call, type Denied } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
 import { unregisterBroker } from './64-unregister-broker.ts'
 

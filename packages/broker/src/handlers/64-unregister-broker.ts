@@ -2,9 +2,9 @@
  * UnregisterBroker (64): removes the registration of a broker that will not come back. Unlike Kafka, it refuses a live
  * broker, which would register again at once, and a broker that alone has all records of a partition.
  */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

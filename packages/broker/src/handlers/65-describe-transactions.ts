@@ -1,7 +1,7 @@
 /** DescribeTransactions (65): the state of transactional ids that this broker coordinates (KIP-664). */
+
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
 import { type Failure, type ServedApi, serve } from './request/served-api.ts'

@@ -2,10 +2,9 @@
  * ListTransactions (66): the transactional ids that this broker coordinates, by state, producer, age and pattern (KIP-664). There may be
  * thousands, and a match of a client's pattern may take milliseconds. So they are looked at in slices between the turns of the event loop.
  */
-import { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
+import { SlicedJobs } from '@ottla/base/time'
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { clientPattern } from '../config.ts'
 import { TRANSACTION_STATES, type Transaction } from '../coordinator/transaction/transaction.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,7 +1,7 @@
 /** ConsumerGroupHeartbeat (68): joins, stays in and leaves a group of the consumer protocol (KIP-848). */
+
+import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../coordinator/group/consumer/consumer-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

@@ -1,10 +1,8 @@
 /** GetTelemetrySubscriptions (71): a client asks which of its metrics it shall push, and how often (KIP-714). Anybody may ask. */
-import { randomUuid } from '@ottla/base/random.ts'
+import { randomUuid } from '@ottla/base'
+import { errorCode, type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
 import { GetTelemetrySubscriptions } from '@ottla/protocol/apis/71-get-telemetry-subscriptions.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { compressionNumber } from '@ottla/protocol/records/compression.ts'
+import { compressionNumber } from '@ottla/protocol/records'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'

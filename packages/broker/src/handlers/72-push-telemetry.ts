@@ -1,7 +1,7 @@
 /** PushTelemetry (72): a client pushes the metrics that it was asked for (KIP-714). */
+
+import { errorCode, ZERO_UUID } from '@ottla/protocol'
 import { PushTelemetry } from '@ottla/protocol/apis/72-push-telemetry.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'

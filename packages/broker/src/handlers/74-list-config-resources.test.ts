@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { call, type Denied } from '../testing/admin-harness.ts'
+import { ProtocolError } from '@ottla/protocol'
+import { call, type Denied } from '../testing/admin-fixture.ts'
 import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
 import { listConfigResources } from './74-list-config-resources.ts'
 

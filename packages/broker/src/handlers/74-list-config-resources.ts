@@ -2,10 +2,10 @@
  * ListConfigResources (74): the names of resources that can have settings: all topics and brokers, and the groups and
  * client-metrics subscriptions with settings of their own (KIP-1142). Version 0 lists client-metrics subscriptions only.
  */
+
+import { configuredNames, type MetadataImage } from '@ottla/metadata'
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { configuredNames, type MetadataImage } from '../metadata/image/metadata-image.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { CONFIG_RESOURCE_TYPES, type ResourceKind, resourceKind } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

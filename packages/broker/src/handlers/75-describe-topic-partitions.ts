@@ -2,11 +2,10 @@
  * DescribeTopicPartitions (75): topics in the order of their names. The reply ends after a number of partitions, with a
  * cursor at which the next request continues. A partition without a leader has leader −1 and no error.
  */
+
+import { isInternalTopic, type MetadataImage, NO_LEADER, topicNameProblem, ZERO_UUID } from '@ottla/metadata'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { isInternalTopic, type MetadataImage, NO_LEADER, ZERO_UUID } from '../metadata/image/metadata-image.ts'
-import { topicNameProblem } from '../metadata/image/topic-names.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { leaderState, offlineReplicas, type SeenPartition, seenHere } from './partitions/topic-partitions.ts'
 import { authorizedOperations } from './request/admin-replies.ts'

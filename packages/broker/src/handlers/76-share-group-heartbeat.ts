@@ -1,7 +1,7 @@
 /** ShareGroupHeartbeat (76): joins, stays in and leaves a share group (KIP-932). */
+
+import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { LEAVE_EPOCH } from '../coordinator/group/share/share-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { mock, test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
-import { CorruptLogError } from '../log/log-errors.ts'
-import { SKIPPED_LEASE } from '../log/read-lease.ts'
-import { readBatches, testBatch } from '../log/testing.ts'
+import { errorName } from '@ottla/protocol'
+import { readRecords } from '@ottla/protocol/records'
+import { CorruptLogError, SKIPPED_LEASE } from '@ottla/storage'
+import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
-import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareWorld, TOPIC } from '../testing/share-world.ts'
+import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareWorld, TOPIC } from '../testing/share-fixture.ts'
 
 const EARLIEST = { group: { 'share.auto.offset.reset': 'earliest' } }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }

@@ -1,17 +1,21 @@
 /**
  * ShareFetch (78): a share consumer asks for records that no other consumer of its group has (KIP-932), and acknowledges earlier ones in
- * the same request. It waits like Fetch (share/share-fetch.ts). Its session (share/share-sessions.ts) remembers the partitions.
+ * the same request. It waits like Fetch (share-partition/share-fetch.ts). Its session (share-partition/share-sessions.ts) remembers the partitions.
  *
  * Difference from Kafka: a client that is over its quota pauses after the reply. Kafka empties the reply, and its records stay locked.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
+import { pause } from '@ottla/base/time'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import { userOf } from '../quotas/client-quotas.ts'
-import { ShareFetchOperation, type ShareFetchResult } from '../share/share-fetch.ts'
-import type { SharePartition } from '../share/share-partition.ts'
-import { FINAL_EPOCH, partitionsInTurn, type ShareSession, type TopicPartitionId } from '../share/share-sessions.ts'
+import { ShareFetchOperation, type ShareFetchResult } from '../share-partition/share-fetch.ts'
+import type { SharePartition } from '../share-partition/share-partition.ts'
+import {
+  FINAL_EPOCH,
+  partitionsInTurn,
+  type ShareSession,
+  type TopicPartitionId,
+} from '../share-partition/share-sessions.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Draft, Handled, RequestContext } from './request/context.ts'

@@ -2,10 +2,10 @@
  * ShareAcknowledge (79): a share consumer has processed records, gives them back, rejects them, or needs more time (KIP-932). With the
  * final epoch it also leaves: others get the records that it still has.
  */
+
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { FINAL_EPOCH } from '../share/share-sessions.ts'
+import { FINAL_EPOCH } from '../share-partition/share-sessions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'

@@ -1,8 +1,10 @@
 /** StreamsGroupHeartbeat (88): joins, stays in and leaves a group of instances of a Kafka Streams application (KIP-1071). */
 
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Clock } from '@ottla/base/time'
+import { isInternalTopic, topicNameProblem } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { CreateTopic } from '../cluster/commands/controller-client.ts'
 import { STATUS } from '../coordinator/group/streams/configured-topology.ts'
 import { handleHeartbeat } from '../coordinator/group/streams/streams-heartbeat.ts'
 import {
@@ -12,14 +14,11 @@ import {
   type StreamsRequest,
 } from '../coordinator/group/streams/streams-heartbeat-request.ts'
 import { namedTopics } from '../coordinator/group/streams/topology.ts'
-import type { CreateTopic } from '../metadata/commands/controller-client.ts'
-import { isInternalTopic } from '../metadata/image/metadata-image.ts'
-import { topicNameProblem } from '../metadata/image/topic-names.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-rights.ts'
+import { mayCreateTopic } from './request/creation-authorization.ts'
 import { callerOf, refuse } from './request/group-requests.ts'
-import { payerOf } from './request/payer.ts'
+import { payerOf } from './request/quota-entity.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 /** Brokers take some time for each new topic, and serve others between these. */

@@ -1,10 +1,17 @@
 /** DescribeShareGroupOffsets (90): where share groups go on in their partitions, and how many records are not finished. */
+
+import { ZERO_UUID } from '@ottla/metadata'
+import {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorMessage, ProtocolError } from '@ottla/protocol/errors.ts'
 import { type TopicPartitions, toList } from '../coordinator/group/assignors/topic-partitions.ts'
 import type { DescribedShare } from '../coordinator/group/share/share-offsets.ts'
-import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

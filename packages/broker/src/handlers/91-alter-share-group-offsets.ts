@@ -1,8 +1,15 @@
 /** AlterShareGroupOffsets (91): sets where an empty share group goes on. The group is created if there is none. */
+
+import { ZERO_UUID } from '@ottla/metadata'
+import {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorMessage, ProtocolError } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

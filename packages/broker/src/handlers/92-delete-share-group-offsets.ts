@@ -1,8 +1,15 @@
 /** DeleteShareGroupOffsets (92): an empty share group forgets topics, as if it had never read them. */
+
+import { ZERO_UUID } from '@ottla/metadata'
+import {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, errorMessage, ProtocolError } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '../metadata/image/metadata-image.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

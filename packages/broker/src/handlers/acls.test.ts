@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName, type RequestInputOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import type { RequestInputOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { batchOf, fetchOne, fetchRequest, produceError, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, fetchRequest, produceError, StillWorld } from '../testing/still-world.ts'
 
 const FILTER = {
   resourceTypeFilter: 1,

@@ -1,9 +1,9 @@
 /** Records that share groups get later: the header `ottla-deliver-at`, and the topic's setting `share.delivery.delay.ms`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TestBatch } from '../log/testing.ts'
+import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
-import { ACCEPT, deliveredOf, RELEASE, ShareWorld, TOPIC } from '../testing/share-world.ts'
+import { ACCEPT, deliveredOf, RELEASE, ShareWorld, TOPIC } from '../testing/share-fixture.ts'
 
 const GROUP = { 'share.auto.offset.reset': 'earliest' }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }

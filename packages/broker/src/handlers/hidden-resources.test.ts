@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { AnyApi, RequestInputOf } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
-import type { AnyApi, RequestInputOf } from '@ottla/protocol/codec.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import { loadedApis } from '../testing/loaded-apis.ts'
 import { minimalRequest } from '../testing/minimal-requests.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 
 const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 const [ADMIN_HOST, CLIENT_HOST] = ['10.0.0.1', '10.0.0.2']

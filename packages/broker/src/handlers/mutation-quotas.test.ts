@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 
 const REFUSED = 'THROTTLING_QUOTA_EXCEEDED'
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ScramClient, saltedPassword } from '@ottla/protocol/sasl/scram.ts'
+import { ScramClient, saltedPassword } from '@ottla/protocol/sasl'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 
 const SALT = Buffer.from('salt')
 const [SHA_256, SHA_512] = [1, 2]

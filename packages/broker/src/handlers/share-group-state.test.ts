@@ -1,17 +1,16 @@
 /** The requests 83 to 87, by which brokers reach the share coordinator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type AnyApi, errorName, type ResponseInputOf } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
 import { ReadShareGroupState } from '@ottla/protocol/apis/84-read-share-group-state.ts'
 import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
 import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
-import type { AnyApi, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { call } from '../testing/admin-harness.ts'
+import { call } from '../testing/admin-fixture.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 import { writeShareGroupState } from './85-write-share-group-state.ts'
 
 const BATCH = { firstOffset: 10, lastOffset: 12, deliveryState: 2, deliveryCount: 1 }

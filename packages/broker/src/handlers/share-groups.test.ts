@@ -1,6 +1,7 @@
 /** Share groups as clients and operators see them: the requests 16, 42, 76, 77 and 90 to 92. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
@@ -11,9 +12,8 @@ import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-g
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { batchOf, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, produceRequest, StillWorld } from '../testing/still-world.ts'
 
 const GROUP = 'workers'
 

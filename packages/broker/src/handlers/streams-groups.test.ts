@@ -1,17 +1,16 @@
 /** Streams groups as clients and operators see them: the requests 16, 42, 47, 88 and 89. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName, type RequestInputOf } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
-import type { RequestInputOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { COUNTING, internalTopic, subtopology } from '../coordinator/group/streams/streams-harness.ts'
+import { COUNTING, internalTopic, subtopology } from '../coordinator/group/testing/streams-fixture.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 
 const GROUP = 'app'
 /** A new group waits for so long. */

@@ -1,12 +1,12 @@
 /** What a whole broker keeps in the object store so that the store alone is enough: names, settings, and merged diskless records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
+import { ObjectStoreError } from '@ottla/base/objects'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { type BucketAccess, listClusters, listTopics, readPartition, type StoredTopic } from '../bucket/bucket.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/still-world.ts'
+import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
 import { alterBrokers, alterTopic, openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 const TIERED = { 'remote.storage.enable': 'true' }

@@ -1,17 +1,16 @@
 /** Diskless topics as clients see them: a whole broker with an object store in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { ObjectStoreError } from '@ottla/base/objects'
+import { errorName } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { batchAttributes, batchBaseOffset, batchesIn, checkCrc, sealCrc } from '@ottla/protocol/records/batch.ts'
-import { recordsOf } from '@ottla/protocol/records/record.ts'
-import { CACHE_PREFIX } from '../log/diskless/chunk-cache.ts'
-import { verifyPath } from '../log/inspection/verify.ts'
+import { batchAttributes, batchBaseOffset, batchesIn, checkCrc, recordsOf, sealCrc } from '@ottla/protocol/records'
+import { CACHE_PREFIX } from '@ottla/storage/diskless'
+import { verifyPath } from '@ottla/storage/inspection'
 import { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 import type { Partition } from '../partition/partition.ts'
+import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 import { alterBrokers, alterTopic, openTieredBroker, type TieredBroker } from '../testing/tiered-broker.ts'
 
 function open(configs: Settings = {}, settings: Settings = {}): Promise<TieredBroker> {

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { usedBufferBytes } from '@ottla/base/process/held-objects.fixture.ts'
+import { usedBufferBytes } from '@ottla/base/testing/held-objects.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { batchOf, fetchRequest, produceOne, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchRequest, produceOne, StillWorld } from '../testing/still-world.ts'
 
 const MEBIBYTE = 1_048_576
 const CLIENTS = 100

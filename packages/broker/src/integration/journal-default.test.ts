@@ -1,14 +1,14 @@
 /** Whether a broker has a journal if `log.journal` is not set. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { createTopics, describeConfigs, updateFeatures } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { MemoryDisk } from '@ottla/base/disk'
+import { openClient } from '@ottla/client'
+import { createTopics, describeConfigs, updateFeatures } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
+import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import { Broker } from '../broker.ts'
-import { METADATA_FEATURE, SUPPORTED_FEATURES } from '../metadata/image/features.ts'
-import { MemoryStore, memoryContent } from '../metadata/store/memory-store.ts'
-import type { Settings } from '../testing/still-world.ts'
+import type { Settings } from '../testing/broker-fixture.ts'
 
 /** The features of a cluster that an earlier version has begun. */
 const EARLIER = SUPPORTED_FEATURES.map((one) => (one.name === METADATA_FEATURE ? { ...one, initialLevel: 3 } : one))

@@ -1,22 +1,20 @@
 /** Starting and stopping: what a broker leaves behind, what it answers on the way out, and whom it does not touch. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { seededRandom } from '@ottla/base'
+import { DiskError, MemoryDisk } from '@ottla/base/disk'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { CONTROLLER_KEY } from '@ottla/metadata'
+import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { Broker } from '../broker.ts'
-import { CONTROLLER_KEY } from '../metadata/image/documents.ts'
-import { MemoryStore, memoryContent } from '../metadata/store/memory-store.ts'
-import { RawClient } from '../testing/raw-client.ts'
 import {
   batchOf,
   fetchOne,
@@ -25,7 +23,8 @@ import {
   produceOne,
   produceRequest,
   type Settings,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import { RawClient } from '../testing/raw-client.ts'
 
 const MARKER = '/data/.kafka_cleanshutdown'
 const TWO_LISTENERS: Settings = {

@@ -4,18 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { batchCrc, batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
-import type { Codec } from '@ottla/protocol/records/compression.ts'
+import { batchCrc, batchesIn, batchLastOffset, type Codec } from '@ottla/protocol/records'
+import { TailBudget } from '@ottla/storage'
 import { Broker } from '../broker.ts'
-import { TailBudget } from '../log/tail/tail-budget.ts'
+import { batchOf, produceRequest } from '../testing/broker-fixture.ts'
 import { RawClient, requestBytes } from '../testing/raw-client.ts'
-import { batchOf, produceRequest } from '../testing/still-world.ts'
 
 const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const PARTITIONS = 12

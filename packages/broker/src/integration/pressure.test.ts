@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { batchOf, fetchOne, fetchRequest, produceOne, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
 import { type RawClient, requestBytes } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, fetchRequest, produceOne, produceRequest, StillWorld } from '../testing/still-world.ts'
 
 const LARGE = batchOf({ records: [{ value: 'v'.repeat(150_000) }] })
 

@@ -1,15 +1,13 @@
 /** What clients see of retention and deletion: a whole broker, asked as they would, with the days passing in between. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import type { RawClient } from '../testing/raw-client.ts'
 import {
   batchOf,
   fetchOne,
@@ -19,7 +17,8 @@ import {
   type Settings,
   StillWorld,
   type TestBatch,
-} from '../testing/still-world.ts'
+} from '../testing/broker-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 
 const HOUR_MS = 3_600_000
 const FIRST_CHECK_MS = 30_000

@@ -1,20 +1,19 @@
 /** Tiered storage as clients see it: a whole broker with an object store in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { ObjectStoreError } from '@ottla/base/objects/object-store.ts'
+import { deferred } from '@ottla/base'
+import { ObjectStoreError } from '@ottla/base/objects'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records/batch.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import { remoteMetrics } from '../admin/remote-metrics.ts'
+import { batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
+import { remoteMetrics } from '../metrics/remote-metrics.ts'
+import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/still-world.ts'
 import {
   alterBrokers,
   alterTopic,

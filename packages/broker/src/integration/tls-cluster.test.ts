@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { selfSigned, testClientTls } from '@ottla/base/network/tls/certificates.fixture.ts'
-import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
+import { NodeNetwork } from '@ottla/base/network'
+import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { securedNetwork } from '@ottla/base/tls'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { Broker } from '../broker.ts'
-import { MemoryStore } from '../metadata/store/memory-store.ts'
-import { StoreView } from '../metadata/store/store-view.ts'
+import { batchOf } from '../testing/broker-fixture.ts'
 import { RawClient } from '../testing/raw-client.ts'
-import { batchOf } from '../testing/still-world.ts'
 
 const own = selfSigned('broker')
 

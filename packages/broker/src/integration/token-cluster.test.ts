@@ -1,17 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { BrokerConnection, type BrokerConnectionOptions } from '@ottla/client/connection.ts'
+import { NodeNetwork } from '@ottla/base/network'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { BrokerConnection, type BrokerConnectionOptions } from '@ottla/client/connection'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { errorName } from '@ottla/protocol'
 import { CreateDelegationToken } from '@ottla/protocol/apis/38-create-delegation-token.ts'
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
 import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation-token.ts'
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import { Broker } from '../broker.ts'
-import { MemoryStore } from '../metadata/store/memory-store.ts'
-import { StoreView } from '../metadata/store/store-view.ts'
 
 const settings = {
   // Clients use the first listener, and brokers the other one.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import type { MetadataImage } from '../metadata/image/metadata-image.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { MetadataImage } from '@ottla/metadata'
 import { clusterImage } from '../testing/plan-image.ts'
 import { logBrokerChanges, UnequalProtection } from './current-image.ts'
 

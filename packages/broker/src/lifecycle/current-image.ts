@@ -2,11 +2,17 @@
  * The newest metadata image of a broker, and the settings of the broker with the dynamic ones of that image. `publish` is the one
  * function by which a new image reaches all parts.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import { assert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import {
+  aliveBrokers,
+  checkFinalized,
+  controlsAccess,
+  emptyImage,
+  type MetadataImage,
+  type SupportedFeature,
+} from '@ottla/metadata'
 import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '../config.ts'
-import { checkFinalized, type SupportedFeature } from '../metadata/image/features.ts'
-import { aliveBrokers, controlsAccess, emptyImage, type MetadataImage } from '../metadata/image/metadata-image.ts'
 
 /** Of a value in the log: there may be hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100

@@ -2,15 +2,14 @@
  * How a broker becomes a member of its cluster: it registers, takes its log directories into use, opens the logs, and tells the
  * generation of their data. Each step needs the one before it.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Disk } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import { knowsJournals, newUuid } from '@ottla/metadata'
+import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
+import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
+import { DataGenerations } from '../cluster/membership/data-generations.ts'
+import { Registration } from '../cluster/membership/registration.ts'
 import { BROKER_KEYS, type BrokerConfig, items } from '../config.ts'
-import type { RegisterBroker } from '../metadata/commands/controller-client.ts'
-import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../metadata/controller/broker-plans.ts'
-import { knowsJournals } from '../metadata/image/features.ts'
-import { newUuid } from '../metadata/image/new-uuid.ts'
-import { DataGenerations } from '../metadata/membership/data-generations.ts'
-import { Registration } from '../metadata/membership/registration.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { Assembly } from './assembly.ts'

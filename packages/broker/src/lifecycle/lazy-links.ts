@@ -1,8 +1,9 @@
 /** Loads the links to other clusters with the first one: most clusters have none. */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+
+import { configuredNames, type MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import type { Verification, VerifyRequest } from '../link/comparison.ts'
 import type { DescribedMirror, Links, LinksOptions } from '../link/links.ts'
-import { configuredNames, type MetadataImage } from '../metadata/image/metadata-image.ts'
 
 export class BrokerLinks implements AsyncDisposable {
   readonly #options: LinksOptions

@@ -1,6 +1,6 @@
 /** Loads tiered storage where it is switched on: most brokers have no object store. */
 import type { BrokerConfig } from '../config.ts'
-import type { ObjectRemoteStorage, ObjectRemoteStorageOptions } from '../partition/remote/remote-storage.ts'
+import type { ObjectRemoteStorage, ObjectRemoteStorageOptions } from '../partition/remote-storage.ts'
 import type { BrokerPorts } from '../start-options.ts'
 
 export type MakeRemoteStorage = (
@@ -10,7 +10,7 @@ export type MakeRemoteStorage = (
 /** Null without tiered storage. Rejects with ConfigError. */
 export async function loadRemoteStorage(config: BrokerConfig, ports: BrokerPorts): Promise<MakeRemoteStorage | null> {
   if (!config.hasTieredStorage) return null
-  const { ObjectRemoteStorage: Loaded } = await import('../partition/remote/remote-storage.ts')
+  const { ObjectRemoteStorage: Loaded } = await import('../partition/remote-storage.ts')
   const store = await ports.openObjects(config.text('object.store')!)
   return (parts) => new Loaded({ ...ports, ...parts, store })
 }

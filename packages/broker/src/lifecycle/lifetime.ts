@@ -2,9 +2,8 @@
  * A broker from the beginning of its start to the end of its stop: what it has to dispose, and why it cannot continue. Does not
  * know its parts.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { TaskHealth } from '../health/task-health.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import type { Logger, TaskHealth } from '@ottla/base/logging'
 
 export class BrokerLifetime {
   /**

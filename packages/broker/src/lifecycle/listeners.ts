@@ -2,14 +2,14 @@
  * The listeners of a broker, with what they share: limits for connections, certificates, and buffers for requests. Connections
  * to other brokers use the certificates and the logins of the same listeners.
  */
-import type { ByteBudget } from '@ottla/base/byte-budget.ts'
-import type { Connection } from '@ottla/base/network/network.ts'
-import type { ClientTls, ServerTls } from '@ottla/base/network/tls/tls-settings.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
+import type { ByteBudget } from '@ottla/base'
+import type { Connection } from '@ottla/base/network'
+import type { Timer } from '@ottla/base/time'
+import type { ClientTls, ServerTls } from '@ottla/base/tls'
+import type { MetadataImage, SecurityProtocol } from '@ottla/metadata'
+import { IDLE_MS } from '@ottla/storage'
 import { type BrokerConfig, brokerLogin, type Listener, misleadingAddresses } from '../config.ts'
 import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
-import { IDLE_MS } from '../log/idle-log-unloader.ts'
-import type { MetadataImage, SecurityProtocol } from '../metadata/image/metadata-image.ts'
 import type { ConnectionLimits } from '../network/connection-limits.ts'
 import { FramePool } from '../network/frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from '../network/listener.ts'

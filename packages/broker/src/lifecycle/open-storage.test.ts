@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
 import {
   brokerKey,
   encodeBroker,
   encodePartitions,
   encodeTopic,
+  imageOf,
   partitionsKey,
   topicKey,
-} from '../metadata/image/documents.ts'
-import { imageOf } from '../metadata/image/image-builder.ts'
-import { type MemoryFaults, MemoryStore } from '../metadata/store/memory-store.ts'
+} from '@ottla/metadata'
+import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
 import { plaintext } from '../testing/one-broker.ts'
 import { claimNodeId, nextNodeId } from './open-storage.ts'
 

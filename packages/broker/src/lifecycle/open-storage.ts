@@ -2,16 +2,20 @@
  * What a broker opens before anything else: its log directories, which it locks, and the metadata store. Both tell the id of the
  * broker if the settings do not.
  */
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Random } from '@ottla/base/random.ts'
+
+import type { Random } from '@ottla/base'
+import { DiskError, SyncQueue } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import {
+  brokerKey,
+  encodeBroker,
+  imageOf,
+  type MetadataImage,
+  type MetadataStore,
+  newUuid,
+  StoreUnavailable,
+} from '@ottla/metadata'
 import type { BrokerConfig, LoadedConfig } from '../config.ts'
-import { brokerKey, encodeBroker } from '../metadata/image/documents.ts'
-import { imageOf } from '../metadata/image/image-builder.ts'
-import type { MetadataImage } from '../metadata/image/metadata-image.ts'
-import { newUuid } from '../metadata/image/new-uuid.ts'
-import { type MetadataStore, StoreUnavailable } from '../metadata/store/metadata-store.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'

@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { encodeScramUser, scramKey } from '../metadata/image/documents.ts'
-import { type ScramUser, scramUserKey } from '../metadata/image/metadata-image.ts'
-import { MetadataWatcher } from '../metadata/image/metadata-watcher.ts'
-import { type MemoryFaults, MemoryStore } from '../metadata/store/memory-store.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { systemTimers } from '@ottla/base/time'
+import { encodeScramUser, MetadataWatcher, type ScramUser, scramKey, scramUserKey } from '@ottla/metadata'
+import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
 import { addFirstUsers } from './startup.ts'
 
 const userWith = (salt: string): ScramUser => {

@@ -1,16 +1,22 @@
 /**
- * The order of a broker's start (ARCHITECTURE.md, "Start and stop"). Each part is disposed in the reverse order, also if a later
+ * The order of a broker's start (README.md). Each part is disposed in the reverse order, also if a later
  * step fails.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Timers } from '@ottla/base/time'
+import {
+  encodeFirstUser,
+  encodeScramUser,
+  firstUserKey,
+  type MetadataStore,
+  type MetadataWatcher,
+  type ScramUser,
+  scramKey,
+  scramUserKey,
+  untilAvailable,
+} from '@ottla/metadata'
 import type { LoadedConfig } from '../config.ts'
-import { encodeFirstUser, encodeScramUser, firstUserKey, scramKey } from '../metadata/image/documents.ts'
-import { type ScramUser, scramUserKey } from '../metadata/image/metadata-image.ts'
-import type { MetadataWatcher } from '../metadata/image/metadata-watcher.ts'
-import type { MetadataStore } from '../metadata/store/metadata-store.ts'
-import { untilAvailable } from '../metadata/store/until-available.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { beginGeneration, openLogs, register } from './join-cluster.ts'
@@ -92,7 +98,7 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
 /** Returns the port. */
 async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
   // Loaded only here: most embedded brokers have no such endpoint.
-  const { AdminServer } = await import('../admin/server.ts')
+  const { AdminServer } = await import('../metrics/server.ts')
   const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console: handler } = http!
   const server = await AdminServer.open({

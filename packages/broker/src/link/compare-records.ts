@@ -1,8 +1,8 @@
 /** Compares the logs of both clusters: their start and end offsets, their last batches, and on request all batches. */
-import type { MirrorDescription } from '@ottla/client/admin/mirrors.ts'
-import { listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records/batch.ts'
+
+import type { Client } from '@ottla/client'
+import { listOffsets, type MirrorDescription } from '@ottla/client/admin'
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
 import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
 import { type BatchPosition, type Bounds, contradict, endOfEpoch, fetchBatches } from './stored-batches.ts'
 

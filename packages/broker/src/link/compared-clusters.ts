@@ -1,9 +1,8 @@
 /** What the parts of a comparison share: the clients of both clusters, and the list of differences. */
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { hasError } from '@ottla/client/admin/link-access.ts'
-import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { forEachAtOnce } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { hasError, type LinkDifference } from '@ottla/client/admin'
+import { ProtocolError } from '@ottla/protocol'
 import { textOf } from './link-failures.ts'
 import type { Bounds } from './stored-batches.ts'
 

@@ -1,18 +1,23 @@
 /** What a link copies from unusual sources, and what the comparison with the source reports. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { verifyLink } from '@ottla/client/admin/link-verification.ts'
-import { alterShareOffsets } from '@ottla/client/admin/share-group-offsets.ts'
-import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
-import { alterGroupOffsets, createTopics, deleteRecords, deleteTopics, listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { deferred } from '@ottla/base'
+import { type Client, Coordinator } from '@ottla/client'
+import {
+  alterGroupOffsets,
+  alterShareOffsets,
+  createTopics,
+  deleteRecords,
+  deleteTopics,
+  listGroupOffsets,
+  listTaskFailures,
+  verifyLink,
+} from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { batchesIn, checkCrc, readBatchHeader } from '@ottla/protocol/records/batch.ts'
+import { batchesIn, checkCrc, readBatchHeader } from '@ottla/protocol/records'
 import { isCaughtUp, LinkedClusters, produce } from '../testing/linked-clusters.ts'
 
 const PLACE = { topic: 'orders', partition: 0 }

@@ -2,23 +2,30 @@
  * Compares this cluster with the source of a link. It reads both clusters with new clients, and uses nothing that the link remembers
  * from its rounds. Whatever the link covers is either equal or in the list of differences; what cannot be read is listed as unknown.
  */
-import { matchesWildcards } from '@ottla/base/wildcards.ts'
-import { matchesAny, type SourceSurvey, surveySource } from '@ottla/client/admin/link-access.ts'
-import type { LinkComparison } from '@ottla/client/admin/link-verification.ts'
-import { describeMirrors } from '@ottla/client/admin/mirrors.ts'
-import { listShareOffsets } from '@ottla/client/admin/share-group-offsets.ts'
-import { createTopics, describeConfigs, type GroupListing, type TopicDescription } from '@ottla/client/admin.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
+import { matchesWildcards } from '@ottla/base'
+import { Coordinator } from '@ottla/client'
+import {
+  createTopics,
+  describeConfigs,
+  describeMirrors,
+  type GroupListing,
+  type LinkComparison,
+  listShareOffsets,
+  matchesAny,
+  type SourceSurvey,
+  surveySource,
+  type TopicDescription,
+} from '@ottla/client/admin'
+import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import type { RequestOf } from '@ottla/protocol'
 import type { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { EPOCHS_SKIPPED } from '../metadata/controller/failed-log-plans.ts'
-import { dynamicConfig, type MetadataImage, type TopicImage } from '../metadata/image/metadata-image.ts'
+import { EPOCHS_SKIPPED } from '../cluster/controller/failed-log-plans.ts'
+import { compareAcls, compareQuotas } from './acl-sync.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
 import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
 import { type LinkSettings, linkSettings, OwnGroups } from './link-settings.ts'
 import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
 import { committedIn, placeOf } from './mirrored-offsets.ts'
-import { compareAcls, compareQuotas } from './mirrored-rights.ts'
 import type { BatchPosition } from './stored-batches.ts'
 
 const SET_OFFSETS = 'set the offsets here (ottla group reset-offsets)'

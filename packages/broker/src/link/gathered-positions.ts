@@ -2,9 +2,8 @@
  * Gives the fetcher of a link the partitions that begin or end at about the same time together. At each change the fetcher looks at all
  * its partitions, and it asks for unknown topics one by one: a broker that starts may lead thousands of mirrors.
  */
-import type { Client } from '@ottla/client/client.ts'
-import type { Fetcher } from '@ottla/client/consumer/fetcher.ts'
-import type { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
+import type { Client } from '@ottla/client'
+import type { Fetcher, PartitionPosition } from '@ottla/client/consumer'
 
 export interface GatheredPositionsOptions {
   readonly fetcher: Fetcher

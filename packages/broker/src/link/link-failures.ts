@@ -1,6 +1,5 @@
 /** Reports the failures of one part of a link to the broker's task health: each once while it lasts, and then its recovery. */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { taskFields } from '../health/task-health.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
 
 export class LinkFailures implements Disposable {
   readonly #link: string

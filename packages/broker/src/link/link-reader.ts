@@ -2,19 +2,20 @@
  * Reads one source cluster for all mirror partitions that this broker leads, and appends what comes. `Mirror` knows where a partition
  * stands. A partition that cannot be copied now leaves the reader, and is tried again later or when the cluster's metadata changes.
  */
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-import { Fetcher } from '@ottla/client/consumer/fetcher.ts'
-import type { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
-import { listOffsets, type OffsetSpec } from '@ottla/client/offsets.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
+import { forEachAtOnce } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Timer } from '@ottla/base/time'
+import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
+import { type FetchedBatch, Fetcher, type PartitionPosition } from '@ottla/client/consumer'
+import { ProtocolError, ZERO_UUID } from '@ottla/protocol'
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+  buildEndTransactionBatch,
+  buildMirrorEndBatch,
+  withoutMirrorEnds,
+} from '@ottla/protocol/records'
 import { type BatchRefusal, refuse } from '../partition/leader/batch-validation.ts'
 import type { Partition } from '../partition/partition.ts'
 import { unlessFailing } from '../partition/storage/unless-failing.ts'

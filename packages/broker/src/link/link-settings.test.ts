@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { selfSigned } from '@ottla/base/network/tls/certificates.fixture.ts'
+import { selfSigned } from '@ottla/base/testing/certificates.ts'
 import { isChanged, linkLogin, linkSettings, OwnGroups } from './link-settings.ts'
 
 const noFile = (path: string): never => assert.fail(`reads ${path}`)

@@ -2,10 +2,9 @@
  * Owns the settings of a link to another cluster: names and values of Kafka's clients where they have them. Pure, but for the files
  * that TLS settings may name.
  */
-import { parseJaas } from '@ottla/base/jaas.ts'
-import { clientTls } from '@ottla/base/network/tls/kafka-tls.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
-import type { SaslOptions } from '@ottla/client/sasl.ts'
+import { parseJaas } from '@ottla/base'
+import { type ClientTls, clientTls } from '@ottla/base/tls'
+import type { SaslOptions } from '@ottla/client'
 import { items } from '../config.ts'
 
 type Values = ReadonlyMap<string, string>

@@ -1,10 +1,10 @@
 /** Two clusters of one broker each, in memory: the second one has a link to the first. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { deferred, seededRandom } from '@ottla/base'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { type Client, openClient } from '@ottla/client'
 import {
   alterGroupOffsets,
   alterQuotas,
@@ -18,12 +18,11 @@ import {
   listGroupOffsets,
   listQuotas,
   listTopics,
-} from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { aclKey, encodeAcl } from '../metadata/image/documents.ts'
+} from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { aclKey, encodeAcl } from '@ottla/metadata'
+import { batchOf, NOW_MS, produceError, StillWorld } from '../testing/broker-fixture.ts'
 import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
-import { batchOf, NOW_MS, produceError, StillWorld } from '../testing/still-world.ts'
 
 test('a mirror has the settings of its source, and each batch at its own offset, byte by byte', async () => {
   await using clusters = await LinkedClusters.start()

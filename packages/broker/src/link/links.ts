@@ -2,24 +2,29 @@
  * Runs all links of the cluster on this broker: reads the sources for the partitions that it leads, and does the upkeep while it is the
  * controller. `lifecycle/lazy-links.ts` loads this file with the first link.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import type { Connection, ConnectOptions, Listening, ListenOptions, Network } from '@ottla/base/network/network.ts'
-import { securedNetwork } from '@ottla/base/network/tls/secured-network.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { Client, openClient } from '@ottla/client/client.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import { configuredNames, dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
+
+import { getOrInsert, type Random } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import {
+  type Connection,
+  type ConnectOptions,
+  type Listening,
+  type ListenOptions,
+  MemoryNetwork,
+  type Network,
+} from '@ottla/base/network'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { securedNetwork } from '@ottla/base/tls'
+import { Client, openClient } from '@ottla/client'
+import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import type { Partition } from '../partition/partition.ts'
 import { Comparison, type Verification, type VerifyRequest } from './comparison.ts'
 import { LinkFailures, textOf } from './link-failures.ts'
 import { LinkReader, type MirroredPartition } from './link-reader.ts'
+import { LinkUpkeep } from './link-reconciler.ts'
 import { isChanged, linkLogin, linkSettings } from './link-settings.ts'
-import { LinkUpkeep } from './link-upkeep.ts'
 import type { Mirror, Promotion } from './mirror.ts'
 
 const INSIDE = { host: 'inside', port: 1 }

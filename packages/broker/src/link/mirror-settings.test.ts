@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConfigEntry } from '@ottla/client/admin.ts'
+import type { ConfigEntry } from '@ottla/client/admin'
 import { mirrorSettings, settingChanges } from './mirror-settings.ts'
 
 function entry(name: string, value: string | null, source: ConfigEntry['source'] = 'topic'): ConfigEntry {

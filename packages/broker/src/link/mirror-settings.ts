@@ -1,9 +1,9 @@
 /** Which settings a mirror topic takes over from its source. Pure. */
-import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin'
+import type { TopicImage } from '@ottla/metadata'
+import { ZERO_UUID } from '@ottla/protocol'
 import { canonical, violation } from '../config/values.ts'
 import { type ConfigKey, TOPIC_KEYS } from '../config.ts'
-import type { TopicImage } from '../metadata/image/metadata-image.ts'
 
 /**
  * These decide which records a topic keeps and takes. Their values are taken over also where the source has them from its brokers,

@@ -5,12 +5,17 @@
  * The log itself tells whether the copy has ended: its last batch is a control record then (`CONTROL_MIRROR_END`). So a new leader
  * continues where the last one was, whatever that one knew.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { MirrorState } from '@ottla/client/admin/mirrors.ts'
-import { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
-import { batchAttributes, isControl, nextBatchAt } from '@ottla/protocol/records/batch.ts'
-import { buildEmptyBatch, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { endedMirrorOf } from '@ottla/protocol/records/control.ts'
+import type { Clock } from '@ottla/base/time'
+import type { MirrorState } from '@ottla/client/admin'
+import { PartitionPosition } from '@ottla/client/consumer'
+import {
+  batchAttributes,
+  buildEmptyBatch,
+  buildEndTransactionBatch,
+  endedMirrorOf,
+  isControl,
+  nextBatchAt,
+} from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
 
 /** As an operator has asked for it (`mirror.promote`). */

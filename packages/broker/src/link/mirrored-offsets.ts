@@ -5,15 +5,11 @@
  * A group that consumes a mirror here keeps its offsets of that topic. It shows that by a subscription, or by an offset that this link has
  * not committed. The settings of the link record such groups, because another controller may continue while the group is idle.
  */
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { MirrorDescription } from '@ottla/client/admin/mirrors.ts'
-import { incrementalAlterConfigs, listGroups } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { type CommittedOffset, commitOnce, fetchOnce } from '@ottla/client/consumer/group/offset-requests.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
-import { withRetries } from '@ottla/client/retry.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { forEachAtOnce, getOrInsert } from '@ottla/base'
+import { type Client, Coordinator, withRetries } from '@ottla/client'
+import { incrementalAlterConfigs, listGroups, type MirrorDescription } from '@ottla/client/admin'
+import { type CommittedOffset, commitOnce, fetchOnce } from '@ottla/client/consumer'
+import { ProtocolError } from '@ottla/protocol'
 import { OWN_GROUPS, OwnGroups } from './link-settings.ts'
 import type { Bounds } from './stored-batches.ts'
 

@@ -8,9 +8,9 @@ import {
   deleteTopics,
   incrementalAlterConfigs,
   listGroupOffsets,
-} from '@ottla/client/admin.ts'
+} from '@ottla/client/admin'
+import { batchOf, produceError } from '../testing/broker-fixture.ts'
 import { isCaughtUp, LinkedClusters, produce } from '../testing/linked-clusters.ts'
-import { batchOf, produceError } from '../testing/still-world.ts'
 
 const TOPIC = { type: 'topic', name: 'orders' } as const
 

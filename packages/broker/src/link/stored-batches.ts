@@ -1,12 +1,11 @@
 /** Reads single stretches of a partition from either cluster of a link, and decides whether two batches are the same. */
-import { FETCH_BY_NAME_MAX } from '@ottla/client/admin/link-access.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { withRetries } from '@ottla/client/retry.ts'
+
+import { type Client, withRetries } from '@ottla/client'
+import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
+import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { batchesIn, hasDeleteHorizon, readBatchHeader } from '@ottla/protocol/records/batch.ts'
-import { withoutMirrorEnds } from '@ottla/protocol/records/control.ts'
+import { batchesIn, hasDeleteHorizon, readBatchHeader, withoutMirrorEnds } from '@ottla/protocol/records'
 
 export interface BatchPosition {
   readonly topic: string

@@ -1,14 +1,14 @@
 /** A response of the source that lacks something without an error is not taken to be complete. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { surveySource } from '@ottla/client/admin/link-access.ts'
-import { fakeCluster, metadataAnswer } from '@ottla/client/fake-broker.ts'
+import { surveySource } from '@ottla/client/admin'
+import { fakeCluster, metadataAnswer } from '@ottla/client/testing/fake-broker.ts'
+import { errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { batchOf } from '../testing/still-world.ts'
+import { batchOf } from '../testing/broker-fixture.ts'
 import { fetchBatches } from './stored-batches.ts'
 
 const BOUNDS = { timeoutMs: 5000, signal: new AbortController().signal }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { deferred } from '@ottla/base'
+import { NodeNetwork } from '@ottla/base/network'
+import { systemTimers } from '@ottla/base/time'
 import { httpGet, memoryBroker } from '../testing/memory-broker.ts'
 
 const network = new NodeNetwork()

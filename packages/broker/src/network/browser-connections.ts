@@ -3,9 +3,8 @@
  * of `ottla start` answers it. Without services, one short answer says what this port is. Node's HTTP server is loaded with the
  * first such connection.
  */
-import type { HttpConnections } from '@ottla/base/network/http-connections.ts'
-import type { HttpHandler } from '@ottla/base/network/http-server.ts'
-import type { Connection as Socket } from '@ottla/base/network/network.ts'
+import type { HttpConnections, HttpHandler } from '@ottla/base/http'
+import type { Connection as Socket } from '@ottla/base/network'
 
 /**
  * Of one listener. A browser has up to six, and a page that shows what happens now keeps one. Beyond this, the one that has been idle for the
@@ -73,6 +72,6 @@ function notFound(text: string): Buffer {
 }
 
 async function openHttp(answer: HttpHandler): Promise<HttpConnections> {
-  const { HttpConnections } = await import('@ottla/base/network/http-connections.ts')
+  const { HttpConnections } = await import('@ottla/base/http')
   return await HttpConnections.open({ answer })
 }

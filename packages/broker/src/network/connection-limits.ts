@@ -2,7 +2,7 @@
  * Counts the connections of one broker, in total, by listener and by address, and refuses a new one beyond the limits. Owns the
  * addresses of hosts that have limits by their names, and what the metrics tell of clients that got in or not.
  */
-import { Counter } from '@ottla/base/counters.ts'
+import { Counter } from '@ottla/base'
 import { type BrokerConfig, configForConnections } from '../config.ts'
 import { addressKey } from '../security/address-range.ts'
 import { ConnectionRates } from './connection-rates.ts'

@@ -3,7 +3,7 @@
  * address (the quota `connection_creation_rate`). Rates are measured as those of other quotas. Pure: the caller passes the time of a
  * monotonic clock.
  */
-import { LayeredMap } from '@ottla/base/layered-map.ts'
+import { LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '../config.ts'
 import type { EntityQuotas } from '../quotas/client-quotas.ts'
 import { SampledRate } from '../quotas/sampled-rate.ts'

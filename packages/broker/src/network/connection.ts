@@ -8,11 +8,10 @@
  * Three limits bound the memory that a client can use: requests in flight, reply bytes that the client has not read, and the byte budget
  * for frames. At a limit the socket is paused, and also while the turn has no time left for requests (turn-budget.ts).
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { HandshakeError, type Connection as Socket } from '@ottla/base/network/network.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { assert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { bytesOf, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
@@ -20,7 +19,7 @@ import { ConnectionCloseError } from '../handlers/request/connection-close.ts'
 import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
-import type { SaslLogin } from './sasl-login.ts'
+import type { SaslLogin } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /** Requests whose reply has not been handed to the socket yet; librdkafka pipelines up to thousands of produces. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
-import { seededRandom } from '@ottla/base/random.ts'
+import { ByteBudget, seededRandom } from '@ottla/base'
 import { FrameAssembler } from './frame-assembler.ts'
 import { FramePool } from './frame-pool.ts'
 

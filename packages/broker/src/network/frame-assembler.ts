@@ -7,8 +7,7 @@
  * socket. Small frames that others may wait for do not wait while the budget is used up. Frames are views of the buffer, and valid only
  * during the call.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import { assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 

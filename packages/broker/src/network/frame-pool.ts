@@ -2,8 +2,7 @@
  * Reuses buffers for frames that did not arrive in one read. A new buffer of a megabyte costs more in page faults than the
  * copy into it. Sizes are powers of two. Buffers beyond the limit of the pool are freed.
  */
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import { FreeList } from '@ottla/base/free-list.ts'
+import { FreeList, freeBuffer } from '@ottla/base'
 
 const SMALLEST_LOG2 = 12
 const POOLED_LOG2_MAX = 22

@@ -5,21 +5,20 @@
  */
 
 import { X509Certificate } from 'node:crypto'
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import {
+  type ClientTls,
   clientTls,
   refusalOfItself,
+  type ServerTls,
   serverTls,
   TlsSettingsError,
   type TlsSources,
-} from '@ottla/base/network/tls/kafka-tls.ts'
-import type { ClientTls, ServerTls } from '@ottla/base/network/tls/tls-settings.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+} from '@ottla/base/tls'
 import { type BrokerConfig, ConfigError } from '../config.ts'
 import { ANONYMOUS } from '../handlers/request/client-identity.ts'
-import { taskFields } from '../health/task-health.ts'
 import { subjectName } from '../security/distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from '../security/principal-rules.ts'
 

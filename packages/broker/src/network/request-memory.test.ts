@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
-import * as fc from '@ottla/base/fast-check.ts'
+import { ByteBudget } from '@ottla/base'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { RequestMemory } from './request-memory.ts'
 
 /** Asks for memory, and notes the name when it is there. */

@@ -4,8 +4,7 @@
  *
  * A request first waits for the other requests of its client, and then for those of all clients.
  */
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { ByteBudget, getOrInsert } from '@ottla/base'
 
 /** The part of the memory that one client can hold. */
 const CLIENT_SHARE = 7 / 8

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { imageOf } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ScramClient } from '@ottla/protocol/sasl/scram.ts'
-import { introduction } from '../metadata/commands/introduction.ts'
-import { imageOf } from '../metadata/image/image-builder.ts'
+import { ScramClient } from '@ottla/protocol/sasl'
+import { introduction } from '../cluster/commands/introduction.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
-import { StillWorld } from '../testing/still-world.ts'
 
 const SESSION_MS = 60_000
 const METADATA = { topics: [] }

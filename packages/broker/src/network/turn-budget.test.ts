@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
 /** Each that is served takes `costMs`, and is noted. */

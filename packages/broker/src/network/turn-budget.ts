@@ -5,8 +5,7 @@
  * Once the time is used up, connections with further requests wait. They are called one after the other in the following
  * turns, in the order in which they began to wait.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Clock, Timers } from '@ottla/base/time'
 
 /** No request of a turn starts after this time. The end of the turn, with its writes and replies, comes on top. */
 export const TURN_MS_MAX = 20

@@ -1,9 +1,9 @@
 /** What the checkpoints say of logs, above all of a follower’s log that its leader makes it cut. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { LogOfflineError } from '../log/log.ts'
-import { testBatch } from '../log/testing.ts'
+import { assignOffset } from '@ottla/protocol/records'
+import { LogOfflineError } from '@ottla/storage'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 import type { Partition } from './partition.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'

@@ -1,9 +1,8 @@
 /**
  * What the register of partitions (partitions.ts) holds for each partition, its key, and what is written to the checkpoints.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { RECORDS_LOST_NAME } from '../log/files/file-names.ts'
-import { beginPartitionMetadata, readPartitionMetadata } from '../log/files/partition-metadata.ts'
+import type { Disk } from '@ottla/base/disk'
+import { beginPartitionMetadata, RECORDS_LOST_NAME, readPartitionMetadata } from '@ottla/storage'
 import type { Partition } from './partition.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 

@@ -6,17 +6,16 @@
  * and of a new topic of the same name, are never open or opening together: the second waits until the first has lost the name.
  */
 
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import type { Random } from '@ottla/base/random.ts'
-import { nextTurn } from '@ottla/base/time/repeat.ts'
-import { Scratch } from '@ottla/protocol/records/compression.ts'
-import type { DelayedRemovals } from '../log/files/delayed-removals.ts'
-import { fileNamesIn } from '../log/files/file-names.ts'
-import type { LogOptions } from '../log/log.ts'
-import { lostSegmentIn } from '../log/recovery/missing-segments.ts'
-import { possibleLeaders } from '../metadata/controller/partition-change.ts'
-import type { PartitionImage, TopicImage, Uuid } from '../metadata/image/metadata-image.ts'
+import type { Random } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { nextTurn } from '@ottla/base/time'
+import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
+import { Scratch } from '@ottla/protocol/records'
+import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn } from '@ottla/storage'
+import { possibleLeaders } from '../cluster/controller/partition-change.ts'
 import { durableEndOf, type Held, hasJournalGap, keyOf, settleOpened, topicAndIndexOf } from './held-partitions.ts'
+import type { DirectoryHealth } from './maintenance/directory-health.ts'
+import { mayStartEmpty } from './maintenance/lost-files.ts'
 import { Partition, type PartitionCluster } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
 import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
@@ -26,8 +25,6 @@ import { OfflineLogs } from './storage/offline-logs.ts'
 import { OpeningProgress } from './storage/opening-progress.ts'
 import { directoryName, type PartitionDirectories } from './storage/partition-directories.ts'
 import type { TopicSettings } from './topic-settings.ts'
-import type { DirectoryHealth } from './upkeep/directory-health.ts'
-import { mayStartEmpty } from './upkeep/lost-files.ts'
 
 /** A partition as an image has it, of which this broker has a replica. */
 export interface Replica {

@@ -2,8 +2,8 @@
  * Owns where one partition begins, and every move of that offset: by retention, by DeleteRecords, and by its leader. With tiered storage
  * the partition begins before its log does, so this also opens the `Tiers` when tiering is enabled, and closes them.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { RetainedSegment } from '../log/retention.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { RetainedSegment } from '@ottla/storage'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { Tiers } from './remote/tiers.ts'
 

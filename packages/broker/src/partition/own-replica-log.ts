@@ -1,6 +1,6 @@
 /** Answers the controller of this process what the broker's own replica has, for an unclean recovery or election. */
-import type { ReplicaQuestion } from '../metadata/controller/replica-log-questions.ts'
-import type { ReplicaLog } from '../metadata/controller/replica-logs.ts'
+import type { ReplicaQuestion } from '../cluster/controller/replica-log-questions.ts'
+import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'
 
 interface OwnPartitions {

@@ -2,10 +2,9 @@
  * Reads the records of one partition, from its log or from the object store, as far as each kind of reader may see them. Leader and
  * followers serve reads alike.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Log, ReadLease, TimestampOffset } from '../log/log.ts'
-import type { AbortedTransaction } from '../log/segment/transaction-index.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
+import type { AbortedTransaction, Log, ReadLease, TimestampOffset } from '@ottla/storage'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
 

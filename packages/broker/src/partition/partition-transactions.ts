@@ -3,9 +3,9 @@
  * batches are those of the leader (leader/transaction-guards.ts).
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { Log } from '../log/log.ts'
+import type { Logger } from '@ottla/base/logging'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { Log } from '@ottla/storage'
 import { refuse } from './leader/batch-validation.ts'
 import { forgottenTransaction } from './leader/leader-appends.ts'
 import type { LeaderRole } from './leader/leader-role.ts'

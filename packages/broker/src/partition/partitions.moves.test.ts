@@ -1,7 +1,7 @@
 /** Replicas that come to a broker that runs, and leave it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { testBatch } from '../log/testing.ts'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 

@@ -1,9 +1,9 @@
 /** Logs and directories that fail below a broker that runs, and come back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { testBatch } from '../log/testing.ts'
+import { DiskError } from '@ottla/base/disk'
+import { assignOffset } from '@ottla/protocol/records'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 

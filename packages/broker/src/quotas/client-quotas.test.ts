@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { QuotaEntity } from '@ottla/protocol/quotas.ts'
+import type { QuotaEntity } from '@ottla/protocol'
 import { ClientQuotas } from './client-quotas.ts'
 
 const NAME = 'producer_byte_rate'

@@ -6,8 +6,8 @@
  * caller's monotonic clock.
  */
 import { createHash } from 'node:crypto'
-import { LayeredMap } from '@ottla/base/layered-map.ts'
-import type { QuotaEntity, QuotaName } from '@ottla/protocol/quotas.ts'
+import { LayeredMap } from '@ottla/base'
+import type { QuotaEntity, QuotaName } from '@ottla/protocol'
 import { type RateWindows, SampledRate } from './sampled-rate.ts'
 
 /** What the metadata image holds for an entity. */

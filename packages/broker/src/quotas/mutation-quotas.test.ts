@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { QuotaEntity } from '@ottla/protocol/quotas.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { QuotaEntity } from '@ottla/protocol'
 import { ClientQuotas } from './client-quotas.ts'
 import { MutationQuotas } from './mutation-quotas.ts'
 

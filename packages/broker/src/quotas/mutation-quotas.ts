@@ -2,7 +2,7 @@
  * Limits how many partitions clients create and delete (Kafka's `controller_mutation_rate`). Only the controller asks. It begins
  * its term with full buckets.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Clock } from '@ottla/base/time'
 import type { ClientQuotas, QuotaClient } from './client-quotas.ts'
 import type { RateWindows } from './sampled-rate.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import type { Acl } from '@ottla/protocol/acls.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { Acl } from '@ottla/protocol'
 import { loadConfig } from '../config.ts'
 import { AclAuthorizer } from './acl-authorizer.ts'
 

@@ -1,8 +1,7 @@
 /** The authorizer that is switched on by `authorizer.class.name`: its rules follow the access control lists of the image. */
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
-import { LayeredMap } from '@ottla/base/layered-map.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { type Acl, isOfClients } from '@ottla/protocol/acls.ts'
+import { ByteBudget, LayeredMap } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import { type Acl, isOfClients } from '@ottla/protocol'
 import type { BrokerConfig } from '../config.ts'
 import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import { isHostOfClients } from './address-range.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { ACL_OPERATIONS, type Acl, type AclOperationName, type AclPermission } from '@ottla/protocol/acls.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { ACL_OPERATIONS, type Acl, type AclOperationName, type AclPermission } from '@ottla/protocol'
 import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import { type AclOperation, operationBit, type Requester } from './authorizer.ts'
 

@@ -9,9 +9,8 @@
  * 4. If there is no entry for the resource, for nobody, `allow.everyone.if.no.acl.found` decides.
  */
 
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { LayeredMap } from '@ottla/base/layered-map.ts'
-import { ACL_OPERATIONS, type Acl, type AclOperationName } from '@ottla/protocol/acls.ts'
+import { getOrInsert, LayeredMap } from '@ottla/base'
+import { ACL_OPERATIONS, type Acl, type AclOperationName } from '@ottla/protocol'
 import { type AddressRange, addressKey, isInRange, parseRange } from './address-range.ts'
 import { type AccessRules, type AclOperation, operationBit, type Requester, type ResourceType } from './authorizer.ts'
 

@@ -2,8 +2,8 @@
  * Decides which client may do what. Handlers ask `authorize` of a request's context wherever Kafka checks an ACL. Without
  * `authorizer.class.name` everything is allowed; with it, `acl-rules.ts` decides by the access control lists.
  */
-import type { ByteBudget } from '@ottla/base/byte-budget.ts'
-import { ACL_OPERATIONS, type AclOperationName, type AclResourceType } from '@ottla/protocol/acls.ts'
+import type { ByteBudget } from '@ottla/base'
+import { ACL_OPERATIONS, type AclOperationName, type AclResourceType } from '@ottla/protocol'
 
 export type AclOperation = Exclude<AclOperationName, 'all'>
 export type ResourceType = AclResourceType

@@ -3,7 +3,7 @@
  * and for all others the dotted identifier with the value as hexadecimal DER. Kafka's rules and access control lists name
  * clients by this text.
  */
-import { type DerValue, derValues, objectIdentifier } from '@ottla/base/network/tls/der.ts'
+import { type DerValue, derValues, objectIdentifier } from '@ottla/base/tls'
 
 const NAMES: Readonly<Record<string, string>> = {
   '2.5.4.3': 'CN',

@@ -3,7 +3,7 @@
  * name) or RULE:pattern/replacement/ with L or U behind it for lower or upper case. The first rule whose pattern matches the
  * whole name counts.
  */
-import { JavaPatternError, javaPattern } from '@ottla/base/java-pattern.ts'
+import { JavaPatternError, javaPattern } from '@ottla/base'
 
 interface Rule {
   readonly whole: RegExp

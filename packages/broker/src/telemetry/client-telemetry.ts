@@ -4,14 +4,11 @@
  *
  * Brokers share nothing: a client that goes on at another broker asks there, and gets the same answer.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { codecOf, DecompressionError, decompress, MissingModuleError } from '@ottla/protocol/records/compression.ts'
-import { crc32c } from '@ottla/protocol/records/crc32c.ts'
+import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
+import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
+import { codecOf, crc32c, DecompressionError, decompress, MissingModuleError } from '@ottla/protocol/records'
 import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '../config.ts'
-import { configuredNames, dynamicConfig, type MetadataImage } from '../metadata/image/metadata-image.ts'
 import type { OtlpReader } from './otlp-metrics.ts'
 import { PushedMetrics } from './pushed-metrics.ts'
 

@@ -5,9 +5,8 @@
  * Names are written as OpenTelemetry's collector writes them: `org.apache.kafka.producer.record.error.total` becomes
  * `org_apache_kafka_producer_record_error_total`. Others get the prefix `client_`, so that no client can use a name of the broker.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { keptText } from '@ottla/base/kept-text.ts'
-import { escaped } from '@ottla/base/prometheus-text.ts'
+import { getOrInsert, keptText } from '@ottla/base'
+import { escaped } from '@ottla/base/metrics'
 import type { Point } from './otlp-metrics.ts'
 
 /** Kafka's limit. Beyond it, the client is forgotten that has pushed nothing for the longest time. */

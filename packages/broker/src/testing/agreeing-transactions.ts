@@ -1,5 +1,5 @@
 /** For tests of leaders: coordinators of transactions that agree to everything. */
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Timers } from '@ottla/base/time'
 import { LeaderTransactions } from '../coordinator/transaction/leader-transactions.ts'
 
 export function agreeingTransactions(timers: Timers): LeaderTransactions {

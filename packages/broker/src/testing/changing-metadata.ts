@@ -1,24 +1,26 @@
 /** For tests: the metadata of a cluster that changes at random, and the image after each change. */
-import type { Random } from '@ottla/base/random.ts'
-import type { Acl } from '@ottla/protocol/acls.ts'
-import type { QuotaEntity } from '@ottla/protocol/quotas.ts'
+import type { Random } from '@ottla/base'
 import {
   aclKey,
+  applyRevision,
+  type Change,
   configDocumentKey,
+  emptyImage,
   encodeAcl,
   encodeConfig,
   encodePartitions,
   encodeQuotas,
   encodeSession,
   encodeTopic,
+  imageOf,
+  type MetadataImage,
+  type PartitionImage,
   partitionsKey,
   quotasKey,
   sessionKey,
   topicKey,
-} from '../metadata/image/documents.ts'
-import { applyRevision, imageOf } from '../metadata/image/image-builder.ts'
-import { emptyImage, type MetadataImage, type PartitionImage } from '../metadata/image/metadata-image.ts'
-import type { Change } from '../metadata/store/metadata-store.ts'
+} from '@ottla/metadata'
+import type { Acl, QuotaEntity } from '@ottla/protocol'
 
 const TOPICS = Array.from({ length: 12 }, (_, i) => `t${i}`)
 const CHANGES_MAX = 3

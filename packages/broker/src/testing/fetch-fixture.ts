@@ -1,28 +1,26 @@
 /** For tests of fetches: the handler over one real partition, with a share of reply bytes that the test sees. */
 
 import assert from 'node:assert/strict'
-import { ByteBudget } from '@ottla/base/byte-budget.ts'
-import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import type { BrokerConfig } from '../config.ts'
-import { fetch } from '../handlers/01-fetch.ts'
-import type { FetchResponse } from '../handlers/fetch/fetch-results.ts'
-import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
-import type { BrokerParts } from '../handlers/request/broker-parts.ts'
-import { LogFixture, testBatch } from '../log/testing.ts'
+import { ByteBudget } from '@ottla/base'
 import {
   type BrokerRegistration,
   emptyImage,
   type MetadataImage,
   type PartitionImage,
   type TopicImage,
-} from '../metadata/image/metadata-image.ts'
+} from '@ottla/metadata'
+import { type ErrorName, errorName, type RequestOf, ZERO_UUID } from '@ottla/protocol'
+import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { assignOffset } from '@ottla/protocol/records'
+import { LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import type { BrokerConfig } from '../config.ts'
+import { fetch } from '../handlers/01-fetch.ts'
+import type { FetchResponse } from '../handlers/fetch/fetch-results.ts'
+import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
+import type { BrokerParts } from '../handlers/request/broker-parts.ts'
 import type { Partition } from '../partition/partition.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
-import { contextOf } from './admin-harness.ts'
+import { contextOf } from './admin-fixture.ts'
 import { agreeingTransactions } from './agreeing-transactions.ts'
 import { brokerConfig } from './memory-broker.ts'
 import { memoryInspector } from './memory-inspector.ts'

@@ -2,6 +2,7 @@
  * For tests of the group handlers: a broker in memory whose groups are loaded, and the most frequent requests to it.
  */
 import assert from 'node:assert/strict'
+import { errorName } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
@@ -9,7 +10,6 @@ import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
 import { type Broker, memoryBroker } from './memory-broker.ts'
 import { RawClient } from './raw-client.ts'

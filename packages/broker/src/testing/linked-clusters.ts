@@ -1,14 +1,12 @@
 /** Two clusters of one broker each, in memory: the second one can have a link to the first. */
 import assert from 'node:assert/strict'
-import { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { describeMirrors, type MirrorDescription } from '@ottla/client/admin/mirrors.ts'
-import { incrementalAlterConfigs } from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import type { SaslOptions } from '@ottla/client/sasl.ts'
-import { NOW_MS, type Settings, StillWorld } from './still-world.ts'
+import { seededRandom } from '@ottla/base'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { type Client, openClient, type SaslOptions } from '@ottla/client'
+import { describeMirrors, incrementalAlterConfigs, type MirrorDescription } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { NOW_MS, type Settings, StillWorld } from './broker-fixture.ts'
 
 export const LINK = { type: 'link', name: 'old' } as const
 

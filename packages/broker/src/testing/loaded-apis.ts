@@ -2,10 +2,10 @@
  * For tests: every API with its handler, and a log directory's journal. Simulated time does not wait for files that are loaded when
  * they are needed, so worlds with such a time load them before they begin.
  */
-import { lateParts } from '../handlers/dispatch/late-parts.ts'
+import { lateParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'
 import type { ServedApi } from '../handlers/request/served-api.ts'
-import '../log/testing.ts'
+import '@ottla/storage/testing/log-fixture.ts'
 
 export function loadedApis(): Promise<ServedApi[]> {
   // Handlers are made of parts that are used only when they are called.

@@ -1,7 +1,6 @@
 /** For tests of any level: a broker in memory behind real sockets, its operator's endpoint, and configurations. */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Network } from '@ottla/base/network/network.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
+import { deferred } from '@ottla/base'
+import { type Network, NodeNetwork } from '@ottla/base/network'
 import { Broker } from '../broker.ts'
 import type { BrokerConfig } from '../config.ts'
 import { configFor, type StartOptions } from '../start-options.ts'

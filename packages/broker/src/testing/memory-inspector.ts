@@ -1,9 +1,10 @@
 /** For tests: an inspector of batches whose thread is the event loop. */
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { EventLoopThreads } from '@ottla/base/threads/event-loop-threads.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { EventLoopThreads } from '@ottla/base/threads'
 import { BatchInspector, type BatchInspectorOptions } from '../partition/leader/batch-inspector.ts'
 
 export function memoryInspector(time: FakeTime, options: Partial<BatchInspectorOptions> = {}): BatchInspector {

@@ -1,7 +1,6 @@
 /** For tests: the plainest request of each API that is served, about a topic `t`. */
-import type { AnyApi, RequestInputOf } from '@ottla/protocol/codec.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import { encodeCall } from '../metadata/commands/forwarded-call.ts'
+import { type AnyApi, type RequestInputOf, ZERO_UUID } from '@ottla/protocol'
+import { encodeCall } from '../cluster/commands/forwarded-call.ts'
 
 const PRODUCED = { index: 0, records: Buffer.alloc(0) }
 const TOPIC = { name: 't', topicId: ZERO_UUID }

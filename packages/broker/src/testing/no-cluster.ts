@@ -1,6 +1,6 @@
 /** For tests of a broker that is alone: what partitions ask of other brokers, where there are none. */
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import type { BrokerSession } from '../metadata/membership/broker-session.ts'
+import { NodeNetwork } from '@ottla/base/network'
+import type { BrokerSession } from '../cluster/membership/broker-session.ts'
 import type { PartitionCluster } from '../partition/partition.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
 

@@ -1,13 +1,13 @@
 /** For tests of plans: the image of a small cluster with one topic, and the image after a plan is committed. */
-import { applyRevision } from '../metadata/image/image-builder.ts'
 import {
+  applyRevision,
+  type ChangeSet,
   emptyImage,
   type MetadataImage,
   type PartitionImage,
   partitionOf,
   type Uuid,
-} from '../metadata/image/metadata-image.ts'
-import type { ChangeSet } from '../metadata/store/metadata-store.ts'
+} from '@ottla/metadata'
 import { plaintext } from './one-broker.ts'
 
 export const TOPIC_ID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAQ'

@@ -2,11 +2,9 @@
  * For tests: one connection to a broker that sends requests of any version, or any bytes, and hands back what came. It
  * negotiates nothing, retries nothing and hides nothing.
  */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Connection } from '@ottla/base/network/network.ts'
-import { NodeNetwork } from '@ottla/base/network/node-network.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { decodeResponse, encodeRequest } from '@ottla/protocol/frame.ts'
+import { deferred } from '@ottla/base'
+import { type Connection, NodeNetwork } from '@ottla/base/network'
+import { type AnyApi, decodeResponse, encodeRequest, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 
 const LENGTH_BYTES = 4
 const CONNECT_TIMEOUT_MS = 10_000

@@ -1,12 +1,12 @@
 /** A share coordinator in memory, whose writes a test can hold and refuse. */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { StoredRecords } from '../share/delivery-types.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { StoredRecords } from '../share-partition/delivery-types.ts'
 import type {
   SharePartitionId,
   SharePersister,
   ShareStateWrite,
   StoredSharePartition,
-} from '../share/share-persister.ts'
+} from '../share-partition/share-persister.ts'
 
 export class ShareStates implements SharePersister {
   readonly #states = new Map<string, StoredSharePartition & { readonly leaderEpoch: number }>()

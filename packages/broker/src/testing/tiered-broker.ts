@@ -1,7 +1,7 @@
 /** For tests: a broker with an object store in memory, which has one tiered topic, `t`. */
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
+import { type Settings, StillWorld } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
-import { type Settings, StillWorld } from './still-world.ts'
 
 /** Copies and deletes within seconds. */
 export const TIERED_BROKER: Settings = {

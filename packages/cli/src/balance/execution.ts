@@ -1,12 +1,13 @@
 /**
  * Owns the execution of a plan: starts a bounded number of moves, starts the next ones as the cluster finishes them, and
  * finally elects the preferred leaders. If a topic is deleted or gets another replication factor before its move starts, the
- * move is skipped and the next plan decides. While brokers or the controller are away, it asks again (patience.ts).
+ * move is skipped and the next plan decides. While brokers or the controller are away, it asks again (retries.ts).
  *
  * The cluster continues moves that have started even if this command ends, and their throttle stays. A new run waits for
  * these moves and then removes the throttle.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
+import { pause } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
 import {
   alterPartitionReassignments,
   describeLogDirs,
@@ -15,11 +16,10 @@ import {
   listPartitionReassignments,
   type ReassignmentOutcome,
   type RunningReassignment,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
-import { insist, isPassing, PATIENCE_MS } from './patience.ts'
 import type { BalancePlan, Move } from './plan.ts'
+import { insist, isPassing, PATIENCE_MS } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 

@@ -1,8 +1,8 @@
 /** Bytes and leaders after a plan, when a cluster grows; sizes are mixed as they are in clusters that are in use. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { BalancedPartition, ClusterState } from './cluster-state.ts'
 import { type BrokerLoad, planBalance } from './plan.ts'
 

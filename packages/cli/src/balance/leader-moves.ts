@@ -6,7 +6,7 @@
  * both stay balanced. Otherwise the receiving broker gives back one replica of the same size: a replica that it does not
  * lead, or one that it leads in exchange for several. Smaller replicas are tried first, because less is copied then.
  */
-import { firstIndex } from '@ottla/base/first-index.ts'
+import { firstIndex } from '@ottla/base'
 import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 import { boundsOfLeaders } from './preferred-leaders.ts'

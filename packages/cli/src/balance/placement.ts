@@ -5,7 +5,7 @@
  * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move
  * to a new broker.
  */
-import { firstIndex } from '@ottla/base/first-index.ts'
+import { firstIndex } from '@ottla/base'
 import type { BalancedBroker, BalancedPartition } from './cluster-state.ts'
 
 /** Brokers are balanced if none is further than this from the mean. Half of the promised 10 %, because load continues. */

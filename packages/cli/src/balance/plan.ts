@@ -16,7 +16,7 @@
  *
  * No broker gets more bytes than its disks have room for. A balanced cluster gets an empty plan.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { bytesText } from '../output.ts'
 import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
 import { moveLeaders } from './leader-moves.ts'

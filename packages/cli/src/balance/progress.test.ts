@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { fakeStreams } from '../testing.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { fakeStreams } from '../testing/cli-fixture.ts'
 import { BalanceProgress, progressText } from './progress.ts'
 
 test('the progress line has moves, bytes, the rate and the remaining time', () => {

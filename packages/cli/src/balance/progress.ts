@@ -1,6 +1,6 @@
 /** Owns the progress display of an execution: one line that changes on a terminal, otherwise a new line every 10 seconds. */
-import type { Stdio } from '@ottla/base/process/stdio.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Stdio } from '@ottla/base/terminal'
+import type { Clock } from '@ottla/base/time'
 import { errorText } from '../exit-codes.ts'
 import { bytesText } from '../output.ts'
 import type { MoveProgress } from './execution.ts'

@@ -1,5 +1,5 @@
 /** Runs the moves of a plan with a progress display. If it ends early, it tells the user what is left and how to continue. */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { Execution } from './execution.ts'

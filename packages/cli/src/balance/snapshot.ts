@@ -1,4 +1,6 @@
 /** Owns reading the state of the cluster for a plan: brokers, replicas with their sizes, and running reassignments. */
+
+import type { Client } from '@ottla/client'
 import {
   describeCluster,
   describeLogDirs,
@@ -6,8 +8,7 @@ import {
   listPartitionReassignments,
   listTopics,
   type RunningReassignment,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
 
 export interface Snapshot {

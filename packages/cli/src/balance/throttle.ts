@@ -6,13 +6,9 @@
  * An earlier run that was killed or interrupted may have left its throttle. Its list entries have the form `partition:broker`,
  * never `*`. If no topic has `*`, rates on brokers are also taken for leftovers, because nothing else uses them.
  */
-import {
-  type ConfigChange,
-  type ConfigResource,
-  describeConfigs,
-  incrementalAlterConfigs,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
 import { throwFirst } from '../exit-codes.ts'
 import { presentBrokers } from './snapshot.ts'
 

@@ -2,7 +2,7 @@
  * Creates topics with records from an object store: checks all of them, and then copies and creates one after the other. Each step can be
  * repeated, so a command that was interrupted continues when it is run again.
  */
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import {
   ATTACHMENT,
   assertNotSwept,
@@ -18,10 +18,9 @@ import {
   stagedTopics,
   stagePartition,
   stageTopic,
-} from '@ottla/broker/bucket/bucket.ts'
-import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { isRetriable } from '@ottla/client/retry.ts'
+} from '@ottla/broker/bucket'
+import { type Client, isRetriable } from '@ottla/client'
+import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, json, Progress } from '../output.ts'

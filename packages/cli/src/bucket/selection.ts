@@ -1,6 +1,6 @@
 /** Opens the object store of an `ottla bucket` command, and finds the topics and partitions that its options name. */
-import { systemRandom } from '@ottla/base/random.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { systemRandom } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
 import {
   type BucketAccess,
   listClusters,
@@ -10,8 +10,8 @@ import {
   type RecoveredPartition,
   readPartitions,
   type StoredTopic,
-} from '@ottla/broker/bucket/bucket.ts'
-import { openConfiguredObjects } from '@ottla/broker/configured-objects.ts'
+} from '@ottla/broker/bucket'
+import { openConfiguredObjects } from '@ottla/broker/object-store'
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { NotFoundError } from '../exit-codes.ts'

@@ -1,10 +1,10 @@
 /** Owns `ottla acl list`, `add` and `remove`. */
-import { type Acl, type AclQuery, createAcls, deleteAcls, listAcls } from '@ottla/client/admin.ts'
+import { type Acl, type AclQuery, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
 import { parseKnown, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 
 const EVERY = '*'
 /** The names that brokers accept for topics. */

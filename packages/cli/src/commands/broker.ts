@@ -1,14 +1,14 @@
 /** Owns `ottla broker …`: settings and disks of brokers, and removing the registration of a broker. */
 
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { type ConfigResource, describeConfigs, describeLogDirs, unregisterBroker } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { BrokersUnreachableError } from '@ottla/client/errors.ts'
+import { forEachAtOnce } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { type ConfigResource, describeConfigs, describeLogDirs, unregisterBroker } from '@ottla/client/admin'
+import { BrokersUnreachableError } from '@ottla/client/errors'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
 async function openClient(

@@ -1,5 +1,5 @@
 /** Owns `ottla bucket attach` and `ottla bucket restore`: which topics they create, and with which settings. bucket/attachment.ts does it. */
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import {
   type BucketAccess,
   listClusters,
@@ -8,8 +8,8 @@ import {
   readPartitions,
   recoverPartition,
   type StoredTopic,
-} from '@ottla/broker/bucket/bucket.ts'
-import { describeCluster } from '@ottla/client/admin.ts'
+} from '@ottla/broker/bucket'
+import { describeCluster } from '@ottla/client/admin'
 import { parsePair, UsageError } from '../arguments.ts'
 import { type Attachment, attachAll } from '../bucket/attachment.ts'
 import { isGone, openBucket, type SelectionOptions, selectTopics } from '../bucket/selection.ts'

@@ -1,5 +1,5 @@
 /** Owns the `ottla bucket` commands that only read: `list`, `verify` and `quarantine`. */
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import {
   type BucketFinding,
   type QuarantinedObject,
@@ -8,7 +8,7 @@ import {
   readPartitions,
   type StoredTopic,
   verifyPartition,
-} from '@ottla/broker/bucket/bucket.ts'
+} from '@ottla/broker/bucket'
 import {
   offsetsText,
   openBucket,

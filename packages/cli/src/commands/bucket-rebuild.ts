@@ -1,13 +1,8 @@
 /** Owns `ottla bucket rebuild`. A partition that fails does not keep the others from being rebuilt. */
-import { hasFailed } from '@ottla/base/objects/object-store.ts'
-import { printable } from '@ottla/base/printable.ts'
-import {
-  type BucketAccess,
-  needsRebuild,
-  readPartition,
-  rebuildManifest,
-  recoverPartition,
-} from '@ottla/broker/bucket/bucket.ts'
+
+import { printable } from '@ottla/base'
+import { hasFailed } from '@ottla/base/objects'
+import { type BucketAccess, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/broker/bucket'
 import {
   lossText,
   offsetsText,

@@ -4,11 +4,11 @@
  * Moves take time, and partitions may grow or be created meanwhile. So the command makes a new plan after each round, until the
  * plan is empty or after ROUNDS_MAX rounds.
  */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import { UsageError } from '../arguments.ts'
-import { insist } from '../balance/patience.ts'
 import { type BalancePlan, type BrokerLoad, type Move, planBalance, TooFewBrokersError } from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
+import { insist } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { keyOf, readCluster, type Snapshot } from '../balance/snapshot.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

@@ -1,10 +1,10 @@
 /** Owns `ottla cluster elect-leaders` and `features`. */
-import { describeFeatures, electLeaders, updateFeatures } from '@ottla/client/admin.ts'
+import { describeFeatures, electLeaders, updateFeatures } from '@ottla/client/admin'
 import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
 
 const LEVEL_MAX = 32_767

@@ -1,5 +1,5 @@
 /** Owns `ottla cluster`: shows the cluster id, the controller and the brokers. */
-import { describeCluster } from '@ottla/client/admin.ts'
+import { describeCluster } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { fields, json, table } from '../output.ts'
 import { registeredBrokers } from '../registered-brokers.ts'

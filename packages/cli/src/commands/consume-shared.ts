@@ -1,5 +1,5 @@
 /** Owns `ottla consume --share`: writes the records that a share group gives this member, and accepts each that is written. */
-import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { ShareConsumer } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import type { CommandContext } from '../context.ts'

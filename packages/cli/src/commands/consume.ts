@@ -3,16 +3,17 @@
  * start of the command, or further with --follow. With --group it reads as a member of the group, commits the offsets of
  * the records that it has written, and leaves the group when the user interrupts it. consume-shared.ts has --share.
  */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { describeTopics, type Isolation, type NewOffset } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-import type { FetchOptions } from '@ottla/client/consumer/fetcher.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-import { type MarkedBatch, markedBatches } from '@ottla/client/consumer/marked-batches.ts'
+import { formatIsoTime, pause, type Timers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { describeTopics, type Isolation, type NewOffset } from '@ottla/client/admin'
+import {
+  AssignedConsumer,
+  type FetchedBatch,
+  type FetchOptions,
+  GroupConsumer,
+  type MarkedBatch,
+  markedBatches,
+} from '@ottla/client/consumer'
 import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

@@ -2,16 +2,16 @@
  * Owns `ottla topic delete-records`: finds the offset before which records are deleted in each partition, and deletes them. The
  * offsets are fixed before the first deletion, so a repeated request deletes no more.
  */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import { deleteRecords, type OffsetSpec } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { partitionKey } from '@ottla/client/consumer/group/membership.ts'
+import { formatIsoTime } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { deleteRecords, type OffsetSpec } from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
 import { type Position, parsePartitions, parsePosition, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output.ts'
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
 export interface DeleteRecordsOptions extends BrokerOptions {

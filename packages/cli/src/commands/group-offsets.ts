@@ -1,5 +1,5 @@
 /** Owns `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts sets offsets. */
-import { deleteGroupOffsets, listGroupOffsets } from '@ottla/client/admin.ts'
+import { deleteGroupOffsets, listGroupOffsets } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
 import { offsetsFileWithTimes } from '../offsets-file.ts'

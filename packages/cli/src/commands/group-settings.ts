@@ -1,5 +1,5 @@
 /** Owns `ottla group settings` and `alter`. A group can have settings before it exists. */
-import { describeConfigs } from '@ottla/client/admin.ts'
+import { describeConfigs } from '@ottla/client/admin'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json, table } from '../output.ts'

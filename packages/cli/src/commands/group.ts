@@ -1,18 +1,18 @@
 /** Owns `ottla group list`, `describe`, `members` and `delete`. reset-offsets.ts, group-offsets.ts and group-settings.ts have the other commands. */
 
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { describeShareRecords } from '@ottla/client/admin/share-records.ts'
+import { forEachAtOnce } from '@ottla/base'
+import type { Client } from '@ottla/client'
 import {
   deleteGroups,
   describeGroups,
+  describeShareRecords,
   endOffsets,
   type GroupDescription,
   type GroupMember,
   listGroupOffsets,
   listGroups,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { partitionKey } from '@ottla/client/consumer/group/membership.ts'
+} from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
 import { parseKnown } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'

@@ -2,7 +2,8 @@
  * Owns `ottla transaction find-hanging` and `abort`. A transaction hangs if it is open in a partition and its coordinator does
  * not know it: nothing will end it, and readers of committed records wait at its first record.
  */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
+import { formatIsoTime } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
 import {
   abortTransaction,
   describeProducers,
@@ -13,14 +14,13 @@ import {
   listTransactions,
   type PartitionProducer,
   type PartitionProducers,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { partitionKey } from '@ottla/client/consumer/group/membership.ts'
+} from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000

@@ -1,8 +1,12 @@
 /** Owns `ottla link describe` and `ottla link verify`: how far a link has copied, and how this cluster differs from its source. */
-import { printable } from '@ottla/base/printable.ts'
-import type { LinkComparison } from '@ottla/client/admin/link-verification.ts'
-import { describeMirrors, type MirrorDescription, worstState } from '@ottla/client/admin/mirrors.ts'
-import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
+import { printable } from '@ottla/base'
+import {
+  describeMirrors,
+  type LinkComparison,
+  listTaskFailures,
+  type MirrorDescription,
+  worstState,
+} from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'

@@ -1,13 +1,13 @@
 /** Owns how the commands of `ottla link` get, accept and print the differences between a cluster and the source of a link. */
-import { printable } from '@ottla/base/printable.ts'
-import { matchesAny } from '@ottla/client/admin/link-access.ts'
+import { printable } from '@ottla/base'
+import type { Client } from '@ottla/client'
 import {
   type LinkComparison,
   type LinkDifference,
+  matchesAny,
   type VerifyOptions,
   verifyLink,
-} from '@ottla/client/admin/link-verification.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import { errorText } from '../exit-codes.ts'
 
 export interface AcceptOptions {

@@ -2,10 +2,15 @@
  * Owns `ottla link promote`. It compares this cluster with the source before it ends the copies, and again afterwards, and succeeds only
  * if each difference was accepted by name.
  */
-import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
-import { describeMirrors, type MirrorDescription } from '@ottla/client/admin/mirrors.ts'
-import { describeConfigs, listTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import {
+  describeConfigs,
+  describeMirrors,
+  type LinkDifference,
+  listTopics,
+  type MirrorDescription,
+} from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'

@@ -1,25 +1,27 @@
 /** Owns the commands of `ottla link` that create, change, list and delete links to other clusters. */
 
-import { matchesWildcards } from '@ottla/base/wildcards.ts'
-import { listConfigResources } from '@ottla/client/admin/configs.ts'
-import { hasError, missingPermission, surveySource } from '@ottla/client/admin/link-access.ts'
-import type { LinkDifference } from '@ottla/client/admin/link-verification.ts'
+import { matchesWildcards } from '@ottla/base'
+import type { Client } from '@ottla/client'
 import {
   type ConfigChange,
   describeConfigs,
+  hasError,
   incrementalAlterConfigs,
+  type LinkDifference,
   listAcls,
+  listConfigResources,
   listQuotas,
   listTopics,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+  missingPermission,
+  surveySource,
+} from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { fileSettings } from '../client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { DeniedError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
 
 interface CreateOptions extends BrokerOptions, AcceptOptions {

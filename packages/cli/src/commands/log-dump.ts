@@ -1,13 +1,8 @@
 /** Owns `ottla log dump`: shows the files of a data directory, one line for each entry. Needs no broker. */
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { printable } from '@ottla/base/printable.ts'
-import {
-  type DumpedFields,
-  type DumpedLine,
-  type DumpedValue,
-  dumpedFiles,
-  dumpFile,
-} from '@ottla/broker/log/inspection/dump.ts'
+
+import { printable } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { type DumpedFields, type DumpedLine, type DumpedValue, dumpedFiles, dumpFile } from '@ottla/storage/inspection'
 import { UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import { type CommandContext, print } from '../context.ts'

@@ -1,5 +1,5 @@
 /** Owns `ottla log verify`: lists damaged files of a data directory, and files that the next start of the broker rebuilds. */
-import { type Finding, verifyPath } from '@ottla/broker/log/inspection/verify.ts'
+import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { bytesText, countText } from '../output.ts'

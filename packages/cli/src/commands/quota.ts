@@ -1,10 +1,10 @@
 /** Owns `ottla quota list` and `set`. */
-import { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from '@ottla/client/admin.ts'
+import { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from '@ottla/client/admin'
 import { parseRate, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 
 export interface EntityOptions extends BrokerOptions {
   readonly user?: string

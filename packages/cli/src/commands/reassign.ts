@@ -1,4 +1,6 @@
 /** Owns `ottla cluster reassign`, which carries out a plan, and `moves`, which shows and cancels reassignments. */
+
+import type { Client } from '@ottla/client'
 import {
   alterPartitionReassignments,
   describeTopics,
@@ -6,12 +8,11 @@ import {
   listTopics,
   type Reassignment,
   type ReassignmentOutcome,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
-import { insist, isPassing, type PatienceOptions } from '../balance/patience.ts'
 import type { Move } from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
+import { insist, isPassing, type PatienceOptions } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { keyOf, presentBrokers, readCluster } from '../balance/snapshot.ts'
 import { Throttle } from '../balance/throttle.ts'

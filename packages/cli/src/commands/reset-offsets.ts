@@ -2,7 +2,8 @@
  * Owns `ottla group reset-offsets`: computes new committed offsets for a group, shows them as a table, and sets them with
  * --execute. It refuses a group with members, because their next commit would overwrite the new offsets.
  */
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+import { decodeText } from '@ottla/base'
+import type { Client } from '@ottla/client'
 import {
   alterGroupOffsets,
   describeGroups,
@@ -10,9 +11,8 @@ import {
   listGroupOffsets,
   listOffsets,
   type OffsetSpec,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { partitionKey } from '@ottla/client/consumer/group/membership.ts'
+} from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
 import { parseDuration, parsePosition, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'

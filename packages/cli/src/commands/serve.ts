@@ -1,7 +1,7 @@
 /** Owns `ottla serve`: runs one service of `ottla start` without a broker, until the user interrupts it. */
-import { aborted } from '@ottla/base/deferred.ts'
-import { NodeLogger } from '@ottla/base/logging/node-logger.ts'
-import { serveAlone } from '@ottla/server/standalone.ts'
+import { aborted } from '@ottla/base'
+import { NodeLogger } from '@ottla/base/logging'
+import { serveAlone } from '@ottla/server/standalone'
 import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

@@ -1,6 +1,7 @@
 /** Owns `ottla telemetry list`, `set` and `delete`: Kafka's settings of type client-metrics. */
-import { type ConfigChange, describeConfigs, listConfigResources } from '@ottla/client/admin/configs.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { type ConfigChange, describeConfigs, listConfigResources } from '@ottla/client/admin'
 import { parseDuration, UsageError } from '../arguments.ts'
 import { alterConfigs } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

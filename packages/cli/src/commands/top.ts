@@ -1,6 +1,6 @@
 /** Owns `ottla top`: live on a terminal, otherwise one page as a table or as JSON. */
 
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json } from '../output.ts'
 import { padded, widthOf } from '../text-width.ts'

@@ -5,11 +5,10 @@
  * metadata of a partition whose epoch is lower. Kafka builds the indexes and the producer state when it starts.
  */
 import { join } from 'node:path'
-import type { Disk, DiskFile } from '@ottla/base/disk/disk.ts'
-import { describeTopics, listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Fetcher } from '@ottla/client/consumer/fetcher.ts'
-import { PartitionPosition } from '@ottla/client/consumer/partition-position.ts'
+import type { Disk, DiskFile } from '@ottla/base/disk'
+import type { Client } from '@ottla/client'
+import { describeTopics, listOffsets } from '@ottla/client/admin'
+import { Fetcher, PartitionPosition } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'

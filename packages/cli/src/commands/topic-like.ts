@@ -2,8 +2,9 @@
  * Owns `ottla topic create --like`: new topics with the partitions and the settings that topics of the same names have on
  * another cluster. Their records can then be copied, and are kept as long as there.
  */
-import { type ConfigEntry, createTopics, describeConfigs, describeTopics, type NewTopic } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { type ConfigEntry, createTopics, describeConfigs, describeTopics, type NewTopic } from '@ottla/client/admin'
 import { fileSettings } from '../client-settings.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'

@@ -1,6 +1,7 @@
 /** Owns `ottla topic list`: topics, or partitions with a problem. */
-import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json, table } from '../output.ts'

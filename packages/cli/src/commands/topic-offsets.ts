@@ -1,9 +1,9 @@
 /** Owns `ottla topic offsets`: finds the offset of a position in each partition. */
 
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import type { OffsetSpec } from '@ottla/client/admin.ts'
-import { partitionKey } from '@ottla/client/consumer/group/membership.ts'
+import { forEachAtOnce } from '@ottla/base'
+import { formatIsoTime } from '@ottla/base/time'
+import type { OffsetSpec } from '@ottla/client/admin'
+import { partitionKey } from '@ottla/client/consumer'
 import { parsePosition, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'

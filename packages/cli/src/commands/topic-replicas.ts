@@ -1,5 +1,5 @@
 /** Owns `ottla topic alter --replication-factor`: each partition of the topic gets this many replicas, by a reassignment. */
-import { describeTopics } from '@ottla/client/admin.ts'
+import { describeTopics } from '@ottla/client/admin'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../balance/cluster-state.ts'
 import { TooFewBrokersError } from '../balance/plan.ts'
 import { readCluster } from '../balance/snapshot.ts'

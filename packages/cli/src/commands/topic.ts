@@ -1,25 +1,25 @@
 /** Owns `ottla topic create`, `describe`, `alter`, `delete` and `add-partitions`. */
 
-import { describeRemoteLogs } from '@ottla/client/admin/remote-logs.ts'
+import type { Client } from '@ottla/client'
 import {
   type CreatedTopic,
   createPartitions,
   createTopics,
   deleteTopics,
   describeConfigs,
+  describeRemoteLogs,
   describeTopics,
   type NewTopic,
   type Outcome,
   type TopicDescription,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import { parsePair, UsageError } from '../arguments.ts'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
 import { replicationOf } from './topic-list.ts'
 

@@ -1,6 +1,6 @@
 /** Owns `ottla transaction list` and `describe`. hanging-transactions.ts has the other commands. */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import { describeTransactions, listTransactions, type TransactionDescription } from '@ottla/client/admin.ts'
+import { formatIsoTime } from '@ottla/base/time'
+import { describeTransactions, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { parseDuration, parseKnown } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'

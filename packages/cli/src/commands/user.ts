@@ -1,16 +1,11 @@
 /** Owns `ottla user list`, `set` and `remove`: what users log in with by SCRAM. */
-import {
-  deleteUserCredential,
-  listUserCredentials,
-  setUserCredential,
-  type UserCredential,
-} from '@ottla/client/admin.ts'
+import { deleteUserCredential, listUserCredentials, setUserCredential, type UserCredential } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { inputLines } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../repeated-changes.ts'
+import { untilAnswered } from '../retried-changes.ts'
 
 export interface MechanismOptions extends BrokerOptions {
   readonly mechanism: UserCredential['mechanism']

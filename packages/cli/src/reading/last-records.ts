@@ -2,10 +2,10 @@
  * Finds where the last N records of partitions begin. Offsets do not tell: compaction removes records, and transactions take
  * offsets for their markers. So the records are counted, in windows that go back from the end and grow.
  */
-import { type Isolation, listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer, type Assignment } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
+
+import type { Client } from '@ottla/client'
+import { type Isolation, listOffsets } from '@ottla/client/admin'
+import { AssignedConsumer, type Assignment, type FetchedBatch } from '@ottla/client/consumer'
 
 interface Place {
   readonly topic: string

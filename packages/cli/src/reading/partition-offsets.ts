@@ -1,8 +1,8 @@
 /** Looks up offsets of partitions for commands that show what they can while a broker is missing. */
 
-import { forEachAtOnce } from '@ottla/base/each.ts'
-import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { forEachAtOnce } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
 
 /** How long a partition may be without a leader, or its leader silent, in ms. An election takes less. */

@@ -1,6 +1,7 @@
 /** Turns the positions that a user gives for `consume` into offsets: where to begin and where to stop in each partition. */
-import { type Isolation, listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { type Isolation, listOffsets } from '@ottla/client/admin'
 import { type Position, UsageError } from '../arguments.ts'
 import { CommandError } from '../exit-codes.ts'
 import { resolvePartitions, type TopicPartitions } from '../topic-partitions.ts'

@@ -2,9 +2,10 @@
  * Finds times that tell how far a group has read, so that the place can be found in a copy of the topic where records have other
  * offsets.
  */
-import { listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { Assignment } from '@ottla/client/consumer/assigned-consumer.ts'
+
+import type { Client } from '@ottla/client'
+import { listOffsets } from '@ottla/client/admin'
+import type { Assignment } from '@ottla/client/consumer'
 import { type ReadBatches, readerOf, startsOfLast } from './last-records.ts'
 
 interface CommittedOffset {

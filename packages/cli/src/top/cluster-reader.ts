@@ -2,14 +2,13 @@
  * Reads what `ottla top` shows. One request to each broker gives the sizes of all topics, so their order is that of their traffic.
  * Records are counted, and groups are asked for their lag, for the rows on the screen and some others in turn.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import { describeLogDirs, describeTopics, listOffsets, type TopicDescription } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { ANSWER_MS_MAX, ClusterMemory, type ClusterState, readCluster } from '@ottla/insight/cluster.ts'
-import { describe } from '@ottla/insight/groups.ts'
-import { NewestRecords } from '@ottla/insight/records.ts'
-import type { GroupSummary } from '@ottla/insight/views.ts'
+import { type Clock, pause } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { describeLogDirs, describeTopics, listOffsets, type TopicDescription } from '@ottla/client/admin'
+import { ANSWER_MS_MAX, ClusterMemory, type ClusterState, readCluster } from '@ottla/insight/cluster'
+import { describe } from '@ottla/insight/groups'
+import { NewestRecords } from '@ottla/insight/records'
+import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
 import type { ClusterFigures, ClusterReader, Place, Reading, Shown, TopicFigures } from './readings.ts'
 

@@ -1,6 +1,6 @@
 /** Puts a page into the lines of a screen. Pure. */
 
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import { widthOf } from '../text-width.ts'
 import type { Column, Page, Row, Section } from './pages.ts'
 import { fit, painted, type Span, wrapped } from './styled-text.ts'

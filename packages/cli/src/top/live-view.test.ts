@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TerminalListener, TerminalSize } from '@ottla/base/process/terminal.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Content, GroupSummary, RecordRow } from '@ottla/insight/views.ts'
+import type { TerminalListener, TerminalSize } from '@ottla/base/terminal'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Content, GroupSummary, RecordRow } from '@ottla/insight/views'
 import { showLive } from './live-view.ts'
 import { type ClusterReader, LISTS, type Place, type Reading, type Shown, type TopicFigures } from './readings.ts'
 

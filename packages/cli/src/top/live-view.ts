@@ -1,9 +1,7 @@
 /** Runs `ottla top` on a terminal: reads the cluster again and again, draws, and does what the keys say, until the user ends it. */
-import { Notifier } from '@ottla/base/notifier.ts'
-import type { Terminal, TerminalListener } from '@ottla/base/process/terminal.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { Notifier } from '@ottla/base'
+import type { Terminal, TerminalListener } from '@ottla/base/terminal'
+import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
 import { type ClusterReader, isSamePlace, type Place, type Shown } from './readings.ts'
 import { type Moment, Screen } from './screen.ts'
 

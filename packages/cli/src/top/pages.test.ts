@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Content, GroupSummary } from '@ottla/insight/views.ts'
+import type { Content, GroupSummary } from '@ottla/insight/views'
 import { pageOf, recordPage, spanText } from './pages.ts'
 
 function linesOf(value: Pick<Content, 'as' | 'text'>, columns = 80): string[] {

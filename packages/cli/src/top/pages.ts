@@ -1,7 +1,7 @@
 /** Says what a page shows: sentences on top, and tables whose rows lead to other pages. Pure: the screen decides what has room. */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
-import { isJudged } from '@ottla/insight/groups.ts'
-import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views.ts'
+import { formatIsoTime } from '@ottla/base/time'
+import { isJudged } from '@ottla/insight/groups'
+import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views'
 import { bytesText, countText } from '../output.ts'
 import type { ClusterFigures, Place, Reading, TopicFigures } from './readings.ts'
 import { type Span, type Style, wrapped } from './styled-text.ts'

@@ -1,6 +1,6 @@
 /** What `ottla top` can show: its places, and what is read from the cluster for each. */
-import type { TopicDescription } from '@ottla/client/admin.ts'
-import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ottla/insight/views.ts'
+import type { TopicDescription } from '@ottla/client/admin'
+import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ottla/insight/views'
 
 /** In the order of the console. */
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const

@@ -2,7 +2,7 @@
  * What the user of `ottla top` looks at: the place, the chosen row, the filter. Takes keys and readings of the cluster, and gives the
  * lines of the screen. Reads nothing itself.
  */
-import type { TerminalSize } from '@ottla/base/process/terminal.ts'
+import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
 import { type Choice, type Layout, layoutOf, linesOf } from './layout.ts'
 import { type Page, pageOf, recordPage, spanText } from './pages.ts'

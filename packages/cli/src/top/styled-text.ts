@@ -1,7 +1,7 @@
 /**
  * Owns text on a terminal: its truncation and wrapping, its colours, and that a terminal shows the text of users and never obeys it.
  */
-import { printable } from '@ottla/base/printable.ts'
+import { printable } from '@ottla/base'
 import { graphemes, padded, widthOf } from '../text-width.ts'
 
 export type Style = 'plain' | 'dim' | 'strong' | 'good' | 'warning' | 'bad' | 'chosen'

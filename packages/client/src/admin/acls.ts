@@ -9,11 +9,11 @@ import {
   ANY,
   MATCH,
   nameOfCode,
-} from '@ottla/protocol/acls.ts'
+  type ProtocolError,
+} from '@ottla/protocol'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask, askController, errorOf, Repeats } from './call.ts'
 import { checkList } from './forms.ts'

@@ -1,7 +1,13 @@
 /** Owns what all admin operations share: which broker to ask, when to retry, and errors that say what has failed. */
 
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import {
+  type AnyApi,
+  type ErrorName,
+  errorName,
+  ProtocolError,
+  type RequestInputOf,
+  type ResponseOf,
+} from '@ottla/protocol'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { isUnknownHost } from '../connections.ts'

@@ -1,8 +1,9 @@
 /** Owns operations on a cluster as a whole: its brokers, and the content of their log directories. */
+
+import type { ProtocolError } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { type AdminOptions, ask, errorOf, errorUnlessDone, Repeats } from './call.ts'

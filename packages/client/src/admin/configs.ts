@@ -1,8 +1,9 @@
 /** Owns settings of topics, brokers and groups: reading them with their sources, and changing single ones (KIP-339). */
+
+import type { ProtocolError } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask, errorOf, Repeats } from './call.ts'
 import { checkList } from './forms.ts'

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { FakeBroker, fakeCluster, metadataAnswer, settled } from '../fake-broker.ts'
+import { FakeBroker, fakeCluster, metadataAnswer, settled } from '../testing/fake-broker.ts'
 import { listPartitionReassignments } from './reassignments.ts'
 import { createTopics } from './topics.ts'
 

@@ -1,7 +1,7 @@
 /** Owns leader elections on request: of the preferred leader, or of any replica. */
+
+import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'
 

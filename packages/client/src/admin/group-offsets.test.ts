@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { alterGroupOffsets, listGroupOffsets, resetGroupOffsets } from './group-offsets.ts'
 
 const END = 5

@@ -2,8 +2,9 @@
  * Owns operations on the offsets of groups: list, change, reset and delete them. Each group's own coordinator is asked.
  * share-group-offsets.ts has the requests for share groups.
  */
+
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { byTopic, type GroupPartition, groupError, partitionKey } from '../consumer/group/membership.ts'

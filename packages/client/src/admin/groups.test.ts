@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import { encodeAssignment } from '../consumer/group/consumer-protocol.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 
 /** What becomes of the first attempt; `lost`: it is carried out, and the connection breaks before the answer. */

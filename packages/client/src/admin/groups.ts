@@ -3,6 +3,8 @@
  * asked. Groups of all types are described in the same form; streams-groups.ts describes streams groups. The offsets of groups
  * are in group-offsets.ts.
  */
+
+import { DecodeError, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
@@ -10,9 +12,6 @@ import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { DecodeError } from '@ottla/protocol/wire.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { decodeAssignment } from '../consumer/group/consumer-protocol.ts'

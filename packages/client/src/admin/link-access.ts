@@ -2,10 +2,10 @@
  * Owns the check of what the user of a link may see and read in the source cluster. Kafka omits from its lists what a user may not
  * describe, so a list alone never proves that nothing is missing.
  */
-import { matchesWildcards } from '@ottla/base/wildcards.ts'
+import { matchesWildcards } from '@ottla/base'
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { listAcls } from './acls.ts'
 import { type AdminOptions, ask } from './call.ts'

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { fakeCluster, settled, TOPIC_ID } from '../fake-broker.ts'
+import { fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
 /** The fate of the first request. In both cases the connection breaks before the answer. */

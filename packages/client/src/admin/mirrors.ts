@@ -1,6 +1,7 @@
 /** Owns the question how far the mirrors of links to other clusters are. Each broker tells of the partitions that it leads. */
+
+import type { ResponseOf } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask, errorOf } from './call.ts'

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { fakeCluster, metadataAnswer, settled } from '../fake-broker.ts'
+import { fakeCluster, metadataAnswer, settled } from '../testing/fake-broker.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
 const PAUSE_MS = 5000

@@ -1,8 +1,8 @@
 /** Owns client quotas: listing and changing what users and client ids may use of a broker. */
+
+import { type ProtocolError, QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaName } from '@ottla/protocol'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
-import { QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaName } from '@ottla/protocol/quotas.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask, askController, errorOf, Repeats } from './call.ts'
 import { checkList } from './forms.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { alterPartitionReassignments } from './reassignments.ts'
 
 test('a reassignment keeps the replication factor if the broker can check that, and older brokers move the partition anyway', async () => {

@@ -1,8 +1,8 @@
 /** Owns moving partitions to other brokers: starting and cancelling reassignments, and listing those in progress. */
+
+import type { ProtocolError, RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'

@@ -1,8 +1,8 @@
 /** Owns the deletion of records at the beginning of partitions (KIP-107). The leader of each partition is asked. */
 
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, ask, errorOf } from './call.ts'

@@ -2,10 +2,11 @@
  * Owns the offsets of share groups: where each begins in a partition. group-offsets.ts asks for them where it finds no offsets of a
  * consumer group.
  */
+
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import { byTopic, type GroupPartition, partitionKey } from '../consumer/group/membership.ts'
 import type { CommittedOffset, NewOffset } from '../consumer/group/offset-requests.ts'

@@ -1,11 +1,10 @@
 /** Owns operations on topics: create, delete, add partitions, describe and list. Each topic has its own outcome. */
+
+import { type ErrorName, errorName, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { isLostConnection } from '../retry.ts'

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode, type RequestOf } from '@ottla/protocol'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { abortTransaction, listTransactions } from './transactions.ts'
 
 const EMPTY_LIST = { errorCode: 0, unknownStateFilters: [], transactionStates: [] }

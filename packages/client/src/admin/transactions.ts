@@ -2,12 +2,12 @@
  * Owns operations on transactions (KIP-664): list, describe, the producers of a partition, and the abort of a transaction that
  * its coordinator does not know. Coordinators answer for transactional ids, and replicas for the producers in their logs.
  */
+
+import { ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { byTopic, fromTopics, type GroupPartition } from '../consumer/group/membership.ts'

@@ -1,10 +1,15 @@
 /** Owns what users log in with by SCRAM: listing, setting and removing credentials. Passwords never leave this client. */
-import { systemRandom } from '@ottla/base/random.ts'
+import { systemRandom } from '@ottla/base'
+import type { RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { SCRAM_ITERATIONS_MIN, type ScramMechanism, saltedPassword } from '@ottla/protocol/sasl/scram.ts'
-import { SCRAM_CODES, scramOfCode } from '@ottla/protocol/sasl/scram-codes.ts'
+import {
+  SCRAM_CODES,
+  SCRAM_ITERATIONS_MIN,
+  type ScramMechanism,
+  saltedPassword,
+  scramOfCode,
+} from '@ottla/protocol/sasl'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'
 

@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { assignOffset, batchLastOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder, type BatchFields, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
+import {
+  assignOffset,
+  BatchBuilder,
+  type BatchFields,
+  batchLastOffset,
+  buildEndTransactionBatch,
+} from '@ottla/protocol/records'
+import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './assigned-consumer.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { CorruptBatchError } from './partition-position.ts'

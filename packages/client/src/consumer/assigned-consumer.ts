@@ -2,7 +2,7 @@
  * Owns reading of given partitions without a group: where to begin and where to stop. Records are fetched by
  * fetcher.ts.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { DisposedError } from '../errors.ts'

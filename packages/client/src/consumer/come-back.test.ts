@@ -1,14 +1,14 @@
 /** A consumer that joins its group again, or reads other topics, without being made anew. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { RequestOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { metadataAnswer, settled } from '../fake-broker.ts'
+import { metadataAnswer, settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
 import { decodeSubscription } from './group/consumer-protocol.ts'
 import { GroupConsumer } from './group-consumer.ts'
-import { classicWorld, END, nextWorld, places, take } from './group-world.ts'
 
 type World = Awaited<ReturnType<typeof classicWorld>>
 

@@ -1,7 +1,7 @@
 /** Programs process records of a group through random faults. */
 import { test } from 'node:test'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { CopyModel, type Processing } from './copy-model.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { CopyModel, type Processing } from '../testing/copy-model.ts'
 
 const SEEDS = 20
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { settled } from '../fake-broker.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 import type { GroupConsumer } from './group-consumer.ts'
-import { classicWorld, END } from './group-world.ts'
 
 type World = Awaited<ReturnType<typeof classicWorld>>
 

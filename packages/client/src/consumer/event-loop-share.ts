@@ -3,9 +3,8 @@
  * whose handlers do not wait either would keep the event loop to itself until it has handled all of them, which may take
  * minutes: no heartbeats, no commits, no other requests and no signals meanwhile.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import type { Clock, Timers } from '@ottla/base/time'
 
 /** A reader that has kept the event loop for this long waits for its next turn, in ms. */
 const BUSY_MS_MAX = 20

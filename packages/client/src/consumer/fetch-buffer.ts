@@ -3,7 +3,7 @@
  * queue. The reader takes one batch of a partition, and releases the partition when it has processed that batch. So it can
  * work on several partitions at the same time, and gets the batches of each partition in order.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
 import type { FetchedBatch, ReaderPosition } from './fetched-batch.ts'
 import type { PartitionPosition } from './partition-position.ts'
 

@@ -1,17 +1,16 @@
 /** What a reader does with errors of a partition: those that pass are waited out, those that last are told. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
+import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
+import { classicWorld, END } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
-import { classicWorld, END } from './group-world.ts'
 
 const RECORDS = 3
 

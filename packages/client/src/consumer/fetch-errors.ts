@@ -3,7 +3,7 @@
  * starts. An error that stays must reach the program. Otherwise its lag would grow without a reason that anybody can
  * see.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { type TopicMetadata, topicError } from '../metadata.ts'
 
 /** For this long a reader retries errors that may stay, such as a broker that cannot read its own log. In ms. */

@@ -1,9 +1,7 @@
 /** Owns one Fetch request to one broker: what it asks for, and which part of the response belongs to which position. */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
+import { type ErrorName, errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import type { PartitionPlace, ToldLeader } from '../metadata.ts'

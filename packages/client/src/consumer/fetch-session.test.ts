@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { ZERO_UUID } from '@ottla/protocol'
 import { FetchSession, type SessionRow } from './fetch-session.ts'
 
 const BY_ID = { usesIds: true }

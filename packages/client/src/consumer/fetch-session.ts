@@ -5,7 +5,7 @@
  * A broker may drop a session at any time, or keep none. Then the next request names all partitions again. So does one after a lost
  * answer, because nobody knows whether the broker has counted that request. It ends the old session, too.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 
 /** What a request says about a partition. */
 export interface SessionRow {

@@ -4,16 +4,17 @@
  * fetched response, of up to 16 MiB, and keep it in memory. Single records are copies (`SingleRecords`).
  */
 
-import { YoungGarbage } from '@ottla/base/young-garbage.ts'
+import { YoungGarbage } from '@ottla/base'
 import {
   type BatchHeader,
   batchLastOffset,
   batchLeaderEpoch,
   batchRecordCount,
+  type RecordCursor,
+  type RecordHeader,
+  RecordReader,
   readBatchHeader,
-} from '@ottla/protocol/records/batch.ts'
-import { type RecordHeader, RecordReader } from '@ottla/protocol/records/record.ts'
-import type { RecordCursor } from '@ottla/protocol/records/record-cursor.ts'
+} from '@ottla/protocol/records'
 
 /** Of a copy, unless a single record is larger. So much does a record that the program keeps keep in memory. */
 const COPY_BYTES_MAX = 64 * 1024

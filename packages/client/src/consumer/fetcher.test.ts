@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 

@@ -4,10 +4,8 @@
  * leaders that move, and reads from the replica in its own rack if the leader names one. Its owner adds and removes
  * partitions while it runs. A reader may work on batches of several partitions at the same time (fetch-buffer.ts).
  */
-import { assert } from '@ottla/base/assert.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { Notifier } from '@ottla/base/notifier.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert, getOrInsert, Notifier } from '@ottla/base'
+import { errorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError } from '../errors.ts'

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { settled } from '../fake-broker.ts'
+import { deferred } from '@ottla/base'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, nextWorld, places } from '../testing/group-fixture.ts'
 import type { GroupPartition } from './group/membership.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { classicWorld, nextWorld, places } from './group-world.ts'
 
 type Callback = 'onAssigned' | 'onRevoked' | 'onLost'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { settled } from '../fake-broker.ts'
+import { deferred } from '@ottla/base'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { classicWorld, END, nextWorld, places, take } from './group-world.ts'
 
 type World = Awaited<ReturnType<typeof classicWorld>>
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { metadataAnswer, settled } from '../fake-broker.ts'
-import { classicWorld, END, nextWorld, places, take } from './group-world.ts'
+import { metadataAnswer, settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
 
 type World = Awaited<ReturnType<typeof classicWorld>>
 

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode, type RequestOf } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { metadataAnswer, settled } from '../fake-broker.ts'
+import { metadataAnswer, settled } from '../testing/fake-broker.ts'
+import { classicWorld, nextWorld, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
-import { classicWorld, nextWorld, take } from './group-world.ts'
 
 const STATIC = { groupInstanceId: 'i', autoCommit: { everyMs: 1e9 }, processingTimeoutMs: 1e9 }
 

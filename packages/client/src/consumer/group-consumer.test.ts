@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { settled } from '../fake-broker.ts'
-
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
-import { classicWorld, END, nextWorld, places, take } from './group-world.ts'
 
 test('classic: a member joins with the id that it is given, leads, reads from what is committed, commits and leaves', async () => {
   const it = await classicWorld()

@@ -1,15 +1,15 @@
 /** The context of a handler call, and what `consumer.commit()` and `sendOffsets(consumer)` take from their caller. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AsyncValue } from '@ottla/base/call-scope.ts'
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
+import { AsyncValue } from '@ottla/base/call-scope'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { settled } from '../fake-broker.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
-import { serveTransactions } from '../producer/transaction-world.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places } from '../testing/group-fixture.ts'
+import { serveTransactions } from '../testing/transaction-fixture.ts'
 import type { HandlerContext } from './group/handler-call.ts'
-import { classicWorld, END, nextWorld, places } from './group-world.ts'
 
 const FAILURE = new Error('the database is unavailable')
 const BACKOFF = { firstMs: 10, maxMs: 10 }

@@ -3,7 +3,7 @@
  * asks for more.
  */
 import { test } from 'node:test'
-import { HandlingModel } from './handling-model.ts'
+import { HandlingModel } from '../testing/handling-model.ts'
 
 const SEEDS = Number(process.env['HANDLING_SEEDS'] ?? 10)
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
-import { END, nextWorld, places, take } from './group-world.ts'
+import { metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
+import { END, nextWorld, places, take } from '../testing/group-fixture.ts'
 
 /** The member has joined, and has no partitions until `assign`. */
 async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; topics?: string[] }) {

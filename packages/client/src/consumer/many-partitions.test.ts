@@ -3,9 +3,8 @@ import { test } from 'node:test'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
+import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 
 function batch(offset: number): Buffer {

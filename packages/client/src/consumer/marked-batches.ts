@@ -4,15 +4,15 @@
  * Up to the first open transaction of a partition the broker names the aborted ones. Behind it only their end markers tell, and a
  * marker comes after the records. So that part is read twice: first for the markers.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
 import {
   batchAttributes,
   batchLastOffset,
   batchProducerId,
   isControl,
   isTransactional,
-} from '@ottla/protocol/records/batch.ts'
-import { readControlRecord } from '@ottla/protocol/records/control.ts'
+  readControlRecord,
+} from '@ottla/protocol/records'
 import type { Client } from '../client.ts'
 import { type Isolation, listOffsets } from '../offsets.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'

@@ -1,15 +1,13 @@
 /** The log ends before the committed offset: an unclean election, or a restored cluster, has lost records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode, type RequestOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, metadataAnswer, settled } from '../fake-broker.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
+import { fakeCluster, metadataAnswer, settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, places } from '../testing/group-fixture.ts'
 import { Fetcher } from './fetcher.ts'
-import { classicWorld, END, places } from './group-world.ts'
 import { PartitionPosition } from './partition-position.ts'
 
 type FetchedRow = RequestOf<typeof Fetch>['topics'][number]['partitions'][number]

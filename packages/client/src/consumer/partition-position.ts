@@ -3,8 +3,8 @@
  * from the requested offset on, without control batches and, for read_committed, without the records of aborted
  * transactions. Pure: no network, no timers.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { assert } from '@ottla/base'
+import { ZERO_UUID } from '@ottla/protocol'
 import {
   BATCH_MALFORMED,
   batchAttributes,
@@ -16,8 +16,8 @@ import {
   isControl,
   isTransactional,
   nextBatchAt,
-} from '@ottla/protocol/records/batch.ts'
-import { readControlRecord } from '@ottla/protocol/records/control.ts'
+  readControlRecord,
+} from '@ottla/protocol/records'
 import type { Blame } from '../errors.ts'
 import { FetchedBatch } from './fetched-batch.ts'
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { settled } from '../fake-broker.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, places, take } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { classicWorld, END, places, take } from './group-world.ts'
 
 const ALL = [0, 1, 2, 3, 4, 5]
 

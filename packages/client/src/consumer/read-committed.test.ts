@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { assignOffset, batchLastOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { assignOffset, BatchBuilder, batchLastOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { type AbortedTransaction, PartitionPosition } from './partition-position.ts'
 
 const SEEDS = 100

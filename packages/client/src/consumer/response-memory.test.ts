@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { settled } from '../fake-broker.ts'
+import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld } from '../testing/group-fixture.ts'
 import { FetchedBatch } from './fetched-batch.ts'
-import { classicWorld } from './group-world.ts'
 import { ResponseMemory } from './response-memory.ts'
 
 const VALUE_BYTES = 200_000

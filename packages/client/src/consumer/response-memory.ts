@@ -5,8 +5,7 @@
  *
  * A response that the program may have a view of is left to V8. So is one with batches that were dropped.
  */
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import { allocateForReads, readMemoryIn } from '@ottla/base/read-memory.ts'
+import { allocateForReads, freeBuffer, readMemoryIn } from '@ottla/base'
 import type { FetchedBatch } from './fetched-batch.ts'
 
 /** Smaller responses may share their memory with other Buffers (`Buffer.poolSize`), and cost little. */

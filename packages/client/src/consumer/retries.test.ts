@@ -1,14 +1,14 @@
 /** Further attempts at a record whose handler has failed, and dead letters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { ProducerFencedError, SchemaRegistryError } from '../errors.ts'
-import { settled } from '../fake-broker.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { deadLetterOf } from './group/dead-letters.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { classicWorld, END, nextWorld } from './group-world.ts'
 
 const FAILURE = new Error('the database is away')
 const ALL = [0, 1, 2, 3, 4, 5]

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { settled } from '../fake-broker.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
-import { classicWorld } from './group-world.ts'
 
 function batchAt(baseOffset: number): Buffer {
   const builder = new BatchBuilder()

@@ -1,14 +1,14 @@
-/** A share consumer whose broker refuses, loses its session, and goes. With a real broker: interop/share-consumer.test.ts. */
+/** A share consumer whose broker refuses, loses its session, and goes. With a real broker: tests/e2e/share-consumer.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { fakeCluster, settled, TOPIC_ID } from '../fake-broker.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
+import { fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import type { ShareRecord } from './share/share-record.ts'
 import { ShareConsumer } from './share-consumer.ts'
 

@@ -2,8 +2,7 @@
  * Owns reading as a member of a share group (KIP-932), as programs see it: a queue, from which each record goes to one member. The member
  * itself is in share/share-membership.ts, the requests to the brokers in share/share-session.ts.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
+import { pause, type Timer } from '@ottla/base/time'
 import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'

@@ -1,11 +1,11 @@
 /** Handlers that run for several partitions at the same time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { settled } from '../fake-broker.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, nextWorld, places } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
-import { classicWorld, END, nextWorld, places } from './group-world.ts'
 
 const FAILURE = new Error('the database is away')
 

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { assignOffset, BATCH_OVERHEAD } from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { RecordFormatError } from '@ottla/protocol/records/record-cursor.ts'
+import { ZERO_UUID } from '@ottla/protocol'
+import { assignOffset, BATCH_OVERHEAD, BatchBuilder, RecordFormatError } from '@ottla/protocol/records'
 import { type ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 
 /** Node adds some bytes to the memory that small Buffers share. */

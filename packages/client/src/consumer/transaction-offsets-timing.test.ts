@@ -1,10 +1,10 @@
 /** `sendOffsets(consumer)` while the member moves on: in a rebalance, between two attempts, and after the member has left. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { settled } from '../fake-broker.ts'
 import { Producer } from '../producer/producer.ts'
-import { serveTransactions } from '../producer/transaction-world.ts'
-import { classicWorld, END, places } from './group-world.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { classicWorld, END, places } from '../testing/group-fixture.ts'
+import { serveTransactions } from '../testing/transaction-fixture.ts'
 
 /** An application that collects records, and writes them in one transaction. */
 async function collecting(onRevoked = (flush: () => Promise<void>) => flush()) {

@@ -1,16 +1,15 @@
 /** Records are read by a group, and what becomes of them is sent in the transaction that commits their offsets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode, type RequestOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { settled, TOPIC_ID } from '../fake-broker.ts'
+import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
-import { serveTransactions } from '../producer/transaction-world.ts'
-import { classicWorld, nextWorld, places } from './group-world.ts'
+import { settled, TOPIC_ID } from '../testing/fake-broker.ts'
+import { classicWorld, nextWorld, places } from '../testing/group-fixture.ts'
+import { serveTransactions } from '../testing/transaction-fixture.ts'
 
 async function world(protocol: 'classic' | 'consumer') {
   const it = protocol === 'classic' ? await classicWorld() : await nextWorld()

@@ -1,10 +1,10 @@
 /** That a program waits for brokers that are away, rather than end because nothing holds its process. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { fakeCluster, metadataAnswer, settled } from '../fake-broker.ts'
 import { Producer } from '../producer/producer.ts'
+import { fakeCluster, metadataAnswer, settled } from '../testing/fake-broker.ts'
 import { Fetcher } from './fetcher.ts'
 import { WakeableSleep } from './group/wakeable-sleep.ts'
 import { PartitionPosition } from './partition-position.ts'

@@ -2,8 +2,8 @@
  * Owns what becomes of a partition that cannot be read where the reader is: another attempt later, another offset, or an error that
  * ends reading it.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import { listOffsets } from '../offsets.ts'
 import { backoffMs, isRetriable } from '../retry.ts'

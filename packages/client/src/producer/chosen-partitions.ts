@@ -1,5 +1,5 @@
 /** Owns the option `partitioner` of a producer: a function of the program, or the partitions of older programs. */
-import type { RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
+import type { RecordBytes } from '@ottla/protocol/records'
 import type { ProducerRecord } from './producer-record.ts'
 
 /**

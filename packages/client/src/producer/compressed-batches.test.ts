@@ -1,17 +1,17 @@
 /** Batches whose records are compressed beside the event loop, so that later ones may be ready before earlier ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { compressInPieces } from '@ottla/protocol/records/compression.ts'
+import { compressInPieces } from '@ottla/protocol/records'
 import { openClient } from '../client.ts'
 import { DisposedError } from '../errors.ts'
-import { FakeLog, fakeCluster, settled, TOPIC_ID } from '../fake-broker.ts'
+import { FakeLog, fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
+import { slowCompression } from '../testing/slow-compression.ts'
 import type { NewCompress } from './compressor.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
-import { slowCompression } from './slow-compression.ts'
 
 const BATCH_BYTES_MAX = 500
 const PARTITIONS = 3

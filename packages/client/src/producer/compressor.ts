@@ -2,8 +2,8 @@
  * Owns where the records of a batch are compressed: a few at once, more of them in Node's thread pool, so that the event loop and further
  * batches do not wait. The simulator and tests replace it, because threads do not follow their clock.
  */
-import { Semaphore } from '@ottla/base/semaphore.ts'
-import { type Compression, compressInPieces, compressInPool } from '@ottla/protocol/records/compression.ts'
+import { Semaphore } from '@ottla/base'
+import { type Compression, compressInPieces, compressInPool } from '@ottla/protocol/records'
 
 /**
  * Returns the compressed records in pieces that follow each other, or a promise of them. The records must not change before it settles.

@@ -1,6 +1,5 @@
 /** Owns the result of a send: one promise for each call, however many records and batches belong to it. */
-import { assert } from '@ottla/base/assert.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Delivery, Stored } from './producer-batch.ts'
 
 /** Where a record was stored. */

@@ -1,10 +1,10 @@
 /** What a producer does about batches that are under way while the cluster names another leader, or another topic. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
+import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 
 const REQUEST_MS = 30_000

@@ -16,8 +16,8 @@
  * batch, the epoch is bumped for this partition and the pending batches start again at sequence 0 (KIP-360, KIP-588).
  * Brokers keep epochs by producer and partition, so other partitions are not affected.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { NewRecord } from '@ottla/protocol/records/batch-builder.ts'
+import { assert } from '@ottla/base'
+import type { NewRecord } from '@ottla/protocol/records'
 import type { Delivery, ProducerBatch, ProducerIdentity, Stored } from './producer-batch.ts'
 
 /** A broker recognizes this many batches of a partition when they are sent again. */

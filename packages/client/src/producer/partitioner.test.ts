@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
 import { Partitioner, type PartitionView } from './partitioner.ts'
 
 test('records without a key leave a partition that a topic made anew does not have', () => {

@@ -3,9 +3,8 @@
  * Records without a key go to one partition as long as a batch is open there (KIP-480), so that they gather in one
  * batch.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
-import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
+import type { Random } from '@ottla/base'
+import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
 
 export interface PartitionView {
   readonly partitionCount: number

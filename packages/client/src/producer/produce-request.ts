@@ -1,7 +1,7 @@
 /** Owns one Produce request to one broker: what it says, and which part of the response belongs to which batch. */
+
+import { type RequestInputOf, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
 import type { BrokerConnection } from '../connection.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'

@@ -2,10 +2,8 @@
  * Owns one batch of records on its way to a partition: its bytes, its sequence, and the callers that wait for its
  * outcome. When it is sent is up to partition-queue.ts.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { BatchBuilder, NewRecord } from '@ottla/protocol/records/batch-builder.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
+import { assert, type Deferred, deferred } from '@ottla/base'
+import { type BatchBuilder, type NewRecord, readRecords } from '@ottla/protocol/records'
 import type { Compress } from './compressor.ts'
 
 /** By this and the sequence, brokers recognize a batch that they already have (KIP-98). Null without idempotence. */

@@ -2,8 +2,9 @@
  * Owns the producer id of an idempotent producer without transactions (KIP-98). It is requested when it is first
  * needed, and shared by all partitions.
  */
+
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Connections } from '../connections.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 

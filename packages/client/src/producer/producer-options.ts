@@ -1,5 +1,5 @@
 /** Owns the options of a producer and their defaults. */
-import { CODECS, type Codec, compress, MissingModuleError } from '@ottla/protocol/records/compression.ts'
+import { CODECS, type Codec, compress, MissingModuleError } from '@ottla/protocol/records'
 import type { PartitionerOption } from './chosen-partitions.ts'
 
 export interface ProducerOptions {

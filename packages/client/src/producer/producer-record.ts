@@ -1,5 +1,5 @@
 /** Owns what a program gives to `send`: the fields of a record, the check of their types, their size, and their copy. */
-import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
+import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records'
 
 export interface ProducerRecord {
   /** When left out, the key decides; records without a key are spread evenly. */

@@ -3,8 +3,8 @@
  * batches, and counts their bytes. Calls whose records cannot be taken yet wait in waiting-sends.ts; sender.ts sends the
  * batches.
  */
-import { Notifier } from '@ottla/base/notifier.ts'
-import { BatchBuilder, type RecordBytes } from '@ottla/protocol/records/batch-builder.ts'
+import { Notifier } from '@ottla/base'
+import { BatchBuilder, type RecordBytes } from '@ottla/protocol/records'
 import type { Client } from '../client.ts'
 import { RecordTooLargeError } from '../errors.ts'
 import { type ChoosePartition, partitionChooser } from './chosen-partitions.ts'

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { ProducerFencedError } from '../errors.ts'
+import { transactionWorld } from '../testing/transaction-fixture.ts'
 import type { Producer } from './producer.ts'
-import { transactionWorld } from './transaction-world.ts'
 
 const SEEDS = 5
 const FENCED_MS_MAX = 3000

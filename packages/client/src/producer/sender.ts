@@ -5,11 +5,9 @@
  * A pass looks at all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was
  * begun, after each response, and when a wait ends. One timer serves all waits.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { Notifier } from '@ottla/base/notifier.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert, Notifier } from '@ottla/base'
+import { pause, type Timer } from '@ottla/base/time'
+import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import type { BrokerConnection } from '../connection.ts'
 import type { Lane } from '../connections.ts'

@@ -1,9 +1,9 @@
 /** What a producer does about batches that are larger than their topic takes, though each record is not. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { FakeLog, fakeCluster, settled, TOPIC_ID } from '../fake-broker.ts'
+import { FakeLog, fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 

@@ -11,15 +11,14 @@
  * A late batch of an aborted transaction must not get into the next one. With version 2 the new epoch keeps it out.
  * With version 1 the producer asks for a new epoch after each abort.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
+import { assert } from '@ottla/base'
+import { pause } from '@ottla/base/time'
+import { type AnyApi, type ErrorName, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
-import type { AnyApi, ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { byTopic } from '../consumer/group/membership.ts'

@@ -2,7 +2,7 @@
  * Owns one transaction as the program's function sees it: its sends and offsets, and whether all of them have
  * succeeded.
  */
-import { Notifier } from '@ottla/base/notifier.ts'
+import { Notifier } from '@ottla/base'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import { checkOffsets, type GroupOffsets, type NewOffset } from '../consumer/group/offset-requests.ts'
 import type { OffsetSource, PendingCommit } from '../consumer/group/pending-commit.ts'

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import { DeliveryTimeoutError, DisposedError, ProducerFencedError } from '../errors.ts'
-import { settled } from '../fake-broker.ts'
+import { settled } from '../testing/fake-broker.ts'
+import { transactionWorld } from '../testing/transaction-fixture.ts'
 import { Producer } from './producer.ts'
 import type { Transaction } from './transaction.ts'
-import { transactionWorld } from './transaction-world.ts'
 
 const sendThree = async (tx: Transaction): Promise<void> => {
   await tx.send('t', { partition: 0, value: 'a' })

@@ -3,7 +3,7 @@
  * function has returned and all of its calls have succeeded, and aborted otherwise. The requests to the coordinators
  * are in transaction-protocol.ts.
  */
-import { CallScope } from '@ottla/base/call-scope.ts'
+import { CallScope } from '@ottla/base/call-scope'
 import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
 import { Transaction, type TransactionHost } from './transaction.ts'
 import type { TransactionProtocol } from './transaction-protocol.ts'

@@ -1,11 +1,11 @@
 /** What a producer does with records of topics and partitions that its client does not know, or not any more. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../fake-broker.ts'
+import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 

@@ -2,9 +2,9 @@
  * Owns the calls of one topic whose records cannot be taken yet, because the topic's metadata is missing or the buffer is
  * full. Their records are taken in the order of the calls. A call that waits longer than `deliveryTimeoutMs` fails.
  */
-import { BoundedQueue } from '@ottla/base/bounded-queue.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { BoundedQueue } from '@ottla/base'
+import type { Timer } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { topicError } from '../metadata.ts'

@@ -2,7 +2,7 @@
  * Owns what a queue consists of in the cluster: a topic and a share group of its name, and a topic for its dead jobs. It creates what is
  * missing, and keeps every setting that an operator has made.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
 import { type ConfigEntry, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '../admin/configs.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'

@@ -1,4 +1,4 @@
-/** A queue whose broker lags. With a real broker: interop/job-queue.test.ts. */
+/** A queue whose broker lags. With a real broker: tests/e2e/job-queue.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
@@ -6,9 +6,9 @@ import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
-import { fakeCluster, settled } from '../fake-broker.ts'
 import { formats } from '../formats.ts'
 import { Kafka } from '../kafka.ts'
+import { fakeCluster, settled } from '../testing/fake-broker.ts'
 
 const GROUP_SOURCE = 8
 

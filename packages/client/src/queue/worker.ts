@@ -5,7 +5,7 @@
  * A job is accepted only after its handler has returned or its dead letter is stored. If the worker cannot store the letter, it rejects the
  * job, and the broker writes one without the error.
  */
-import type { RecordHeader } from '@ottla/protocol/records/record.ts'
+import type { RecordHeader } from '@ottla/protocol/records'
 import { unlessAborted } from '../abort.ts'
 import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'

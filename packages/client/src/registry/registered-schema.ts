@@ -1,7 +1,8 @@
 /** Schemas as a registry has them, each with all schemas that it refers to. */
+
+import type { ReferencedSchema, RegisteredSchema } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
 import type { RegistryConnection } from './registry-connection.ts'
-import type { ReferencedSchema, RegisteredSchema } from './schema-kind.ts'
 
 /** How a schema names another one: `name` is what stands in its text, as the name of a type or file. */
 export interface SchemaReference {

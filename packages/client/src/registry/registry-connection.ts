@@ -2,8 +2,8 @@
  * Asks a schema registry by the REST API that the registries of Confluent, Karapace, Redpanda and Apicurio share. One call is one question:
  * it goes to each address until one answers, and is not repeated.
  */
-import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/network/http-request.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
+import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
+import type { ClientTls } from '@ottla/base/tls'
 import { SchemaRegistryError } from '../errors.ts'
 
 export interface RegistryAddress {

@@ -3,18 +3,28 @@
  * each record that is read.
  */
 
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { dateOf, msOfDate } from '@ottla/base/time/iso-time.ts'
+import { type Clock, dateOf, msOfDate } from '@ottla/base/time'
+import {
+  type Decode,
+  FormatError,
+  guidHeader,
+  InvalidSchemaError,
+  isInstance,
+  type KindOptions,
+  type Longs,
+  type RegisteredSchema,
+  readMark,
+  type SchemaKind,
+  type SchemaType,
+  type SchemaWriter,
+  schemaHeader,
+  tagOf,
+  withId,
+} from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
 import type { LateFormat, NewRecordPart, RecordPart } from '../formats.ts'
-import { FormatError } from './byte-reader.ts'
-import { isInstance, tagOf } from './exact-values.ts'
-import type { PatientRegistry } from './patient-registry.ts'
-import type { Longs } from './plain-values.ts'
 import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
-import type { RegisteredSchema, SchemaType } from './schema-kind.ts'
-import { type Decode, InvalidSchemaError, type KindOptions, type SchemaKind, type SchemaWriter } from './schema-kind.ts'
-import { guidHeader, readMark, schemaHeader, withId } from './wire-format.ts'
+import type { PatientRegistry } from './retrying-registry.ts'
 
 /** Deeper parts are not copied. */
 const SNAPSHOT_DEPTH_MAX = 100
@@ -214,9 +224,9 @@ function textOf(error: unknown): string {
 
 /** Loads the code for a kind of schemas when a program uses it: protobufjs and ajv are large. */
 async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaKind> {
-  if (type === 'AVRO') return new (await import('./avro/avro-kind.ts')).AvroKind(options)
-  if (type === 'JSON') return new (await import('./json/json-kind.ts')).JsonKind(options)
-  return new (await import('./protobuf/protobuf-kind.ts')).ProtobufKind(options)
+  if (type === 'AVRO') return new (await import('@ottla/schemas/avro')).AvroKind(options)
+  if (type === 'JSON') return new (await import('@ottla/schemas/json')).JsonKind(options)
+  return new (await import('@ottla/schemas/protobuf')).ProtobufKind(options)
 }
 
 /** A value of `JSON.rawJSON` is immutable, and its copy would be an ordinary object. */

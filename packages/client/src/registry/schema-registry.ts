@@ -2,19 +2,16 @@
  * Owns the class `SchemaRegistry`: formats for typed topics whose schemas are in a registry. Records have the form of Confluent's
  * serializers, so programs in all languages can read and write them.
  */
-import { nearest } from '@ottla/base/nearest.ts'
-import { type HttpClient, httpRequest } from '@ottla/base/network/http-request.ts'
-import { systemRandom } from '@ottla/base/random.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
+import { nearest, systemRandom } from '@ottla/base'
+import { type HttpClient, httpRequest } from '@ottla/base/http'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { Longs, SchemaType } from '@ottla/schemas'
 import type { LateFormat } from '../formats.ts'
 import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
-import { PatientRegistry, type RegistryPorts } from './patient-registry.ts'
-import type { Longs } from './plain-values.ts'
 import { RegistryConnection } from './registry-connection.ts'
 import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts'
-import type { SchemaType } from './schema-kind.ts'
+import { PatientRegistry, type RegistryPorts } from './retrying-registry.ts'
 
 export interface SchemaRegistryOptions {
   /** `http://registry:8081`. Several addresses belong to one registry: the next one is asked when one does not answer. */

@@ -1,6 +1,6 @@
 /** A key, a value or a header as a tree, as text or as bytes. All of it is text: nothing in a record becomes a part of the page. */
 
-import { readJson } from '@ottla/insight/json-text.ts'
+import { readJson } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Content } from '../api.ts'

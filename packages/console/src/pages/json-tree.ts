@@ -1,6 +1,6 @@
 /** A JSON value as a tree. A field leads to the records that have the same, and can become a column of the list. */
 
-import { childrenOf, type JsonNode, sizeText } from '@ottla/insight/json-text.ts'
+import { childrenOf, type JsonNode, sizeText } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useConsole } from './console-context.ts'

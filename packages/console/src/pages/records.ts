@@ -1,6 +1,6 @@
 /** The records of a topic: newest first, searched, or as they arrive; and beside them the one that is open. */
 
-import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text.ts'
+import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
 import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { Content, RecordRow } from '../api.ts'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { selfSigned, testClientTls } from '@ottla/base/network/tls/certificates.fixture.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { alterGroupOffsets, createAcls } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
+import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createAcls } from '@ottla/client/admin'
 import type { ClusterOverview, GroupSummary, TopicFigures } from '../api.ts'
-import { TestConsole } from './testing.ts'
+import { TestConsole } from '../testing/console-fixture.ts'
 
 const SETTINGS = {
   'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',

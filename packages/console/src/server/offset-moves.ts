@@ -1,4 +1,6 @@
 /** Plans where the offsets of a group go, and carries the plan out. */
+
+import type { Client } from '@ottla/client'
 import {
   alterGroupOffsets,
   describeTopics,
@@ -6,9 +8,8 @@ import {
   listGroupOffsets,
   listOffsets,
   type OffsetSpec,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { HttpError, orThrow } from '@ottla/service/service.ts'
+} from '@ottla/client/admin'
+import { HttpError, orThrow } from '@ottla/service'
 import type { OffsetMove, OffsetPlan } from '../api.ts'
 import { objectOf, textIn, wholeIn } from './api/route.ts'
 

@@ -1,8 +1,9 @@
 /** Plans which records of a topic are deleted because they are old, carries the plan out, and knows how old the oldest record is. */
-import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { Access } from '@ottla/insight/cluster.ts'
-import { HttpError, orThrow } from '@ottla/service/service.ts'
+
+import type { Client } from '@ottla/client'
+import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin'
+import type { Access } from '@ottla/insight/cluster'
+import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 

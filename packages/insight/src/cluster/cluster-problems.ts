@@ -1,6 +1,5 @@
 /** Finds what is wrong with a cluster, and says what to do about it. Pure. */
-import type { TaskFailure } from '@ottla/client/admin/task-failures.ts'
-import type { LogDirectory, TopicDescription } from '@ottla/client/admin.ts'
+import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, Problem } from '../views.ts'
 
 interface Found {

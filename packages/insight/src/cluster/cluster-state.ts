@@ -1,7 +1,13 @@
 /** Reads the state of a cluster: its brokers with their disks, its topics, and what is wrong with them. */
-import { listTaskFailures } from '@ottla/client/admin/task-failures.ts'
-import { describeCluster, type LogDirectory, listTopics, type TopicDescription } from '@ottla/client/admin.ts'
-import { isRetriable } from '@ottla/client/retry.ts'
+
+import { isRetriable } from '@ottla/client'
+import {
+  describeCluster,
+  type LogDirectory,
+  listTaskFailures,
+  listTopics,
+  type TopicDescription,
+} from '@ottla/client/admin'
 import type { Access } from '../cluster-memory.ts'
 import type { BrokerSummary, Problem } from '../views.ts'
 import { problemsOf } from './cluster-problems.ts'

@@ -1,7 +1,7 @@
 /** Asks brokers for their log directories. A broker that does not answer soon does not hold up the others. */
-import { describeLogDirs, type LogDirectory } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { isRetriable } from '@ottla/client/retry.ts'
+
+import { type Client, isRetriable } from '@ottla/client'
+import { describeLogDirs, type LogDirectory } from '@ottla/client/admin'
 
 /** Something may be wrong with a broker, and whoever looks has to learn it soon. */
 export const ANSWER_MS_MAX = 2_000

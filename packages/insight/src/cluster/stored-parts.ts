@@ -1,8 +1,7 @@
 /** What the object store has of a tiered topic. */
 
-import { describeRemoteLogs } from '@ottla/client/admin/remote-logs.ts'
-import type { TopicDescription } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
+import { describeRemoteLogs, type TopicDescription } from '@ottla/client/admin'
 import type { StoredPart } from '../views.ts'
 import { ANSWER_MS_MAX } from './log-directories.ts'
 

@@ -1,10 +1,10 @@
 /** The costly figures of topics: bytes, numbers of records and the newest record. */
-import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+
+import { type Client, listOffsets } from '@ottla/client'
+import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
 import type { Access } from '../cluster-memory.ts'
-import { patiently } from '../records/patiently.ts'
+import { patiently } from '../records/read-timeout.ts'
 import type { TopicFigures } from '../views.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ExtData, encode } from '@msgpack/msgpack'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { messagePackJson } from '@ottla/schemas/display'
 import avsc from 'avsc'
 import protobuf from 'protobufjs'
-import { messagePackJson } from './message-pack.ts'
 import { avroDecoder, protobufDecoder } from './schemas.ts'
 
 async function avroJson(schema: unknown, bytes: Buffer, references: readonly unknown[] = []): Promise<string> {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import type { HttpReply, OutgoingRequest } from '@ottla/base/network/http-request.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
+import { deferred } from '@ottla/base'
+import type { HttpReply, OutgoingRequest } from '@ottla/base/http'
+import { NetworkError } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { RegistryConnection } from '@ottla/client/registry'
 import { Schemas } from './schemas.ts'
 
 /** `answer` gives the status, or the schema. */

@@ -2,22 +2,21 @@
  * Keeps the decoders of schemas by their ids. A schema never changes, so it is asked for once. A registry that is slow or away holds
  * up one look at a page for a moment. For a while after that no page waits for it; schemas that come late are used by the next look.
  */
-import { deferred } from '@ottla/base/deferred.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { SchemaRegistryError } from '@ottla/client/errors.ts'
-import { ByteReader } from '@ottla/client/registry/byte-reader.ts'
-import { decimalText } from '@ottla/client/registry/decimal-text.ts'
-import { schemaOf } from '@ottla/client/registry/registered-schema.ts'
-import type { RegistryConnection } from '@ottla/client/registry/registry-connection.ts'
-import type { ReferencedSchema, RegisteredSchema } from '@ottla/client/registry/schema-kind.ts'
-import { timeText } from '@ottla/client/registry/time-text.ts'
-import type { ValueMaker } from '@ottla/client/registry/value-maker.ts'
+import { deferred, getOrInsert } from '@ottla/base'
+import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { type RegistryConnection, schemaOf } from '@ottla/client/registry'
+import {
+  ByteReader,
+  decimalText,
+  type ReferencedSchema,
+  type RegisteredSchema,
+  timeText,
+  type ValueMaker,
+} from '@ottla/schemas'
+import { bytesJson, floatJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
-import { bytesJson, floatJson, listJson, numberJson, objectJson } from './json-values.ts'
 
 /** Makes JSON text of decoded records, in the form in which the console shows them. */
 const jsonMaker: ValueMaker<string> = {
@@ -222,8 +221,8 @@ export async function avroDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
 ): Promise<SchemaDecoder['read']> {
-  const { avroReader } = await import('@ottla/client/registry/avro/avro-reader.ts')
-  const { parseAvro } = await import('@ottla/client/registry/avro/avro-schema.ts')
+  const { avroReader } = await import('@ottla/schemas/avro')
+  const { parseAvro } = await import('@ottla/schemas/avro')
   const texts = references.map(({ text }) => text)
   const read = avroReader(jsonMaker, parseAvro(schema, texts))
   return (bytes) => {
@@ -238,8 +237,8 @@ export async function protobufDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
 ): Promise<SchemaDecoder['read']> {
-  const { messageAt, parseProtobuf, readPlace } = await import('@ottla/client/registry/protobuf/protobuf-schema.ts')
-  const { MessageReader } = await import('@ottla/client/registry/protobuf/protobuf-reader.ts')
+  const { messageAt, parseProtobuf, readPlace } = await import('@ottla/schemas/protobuf')
+  const { MessageReader } = await import('@ottla/schemas/protobuf')
   const parsed = parseProtobuf(schema, references)
   const reader = new MessageReader(jsonMaker, { names: 'proto', showsEmpty: false })
   return (bytes, head) => {

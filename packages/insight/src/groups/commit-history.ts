@@ -5,16 +5,15 @@
  *
  * A user who may not read that topic gets no history.
  */
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { describeTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+import { systemClock } from '@ottla/base/time'
+import { type Client, listOffsets } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { decodeKey, decodeVersioned, keyTypeOf } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import { OffsetCommitKey, OffsetCommitValue } from '@ottla/protocol/persisted/offsets-and-groups.ts'
-import { decodeKey, decodeVersioned, keyTypeOf } from '@ottla/protocol/versioned.ts'
 import { dropOldest } from '../drop-oldest.ts'
-import { patiently } from '../records/patiently.ts'
+import { patiently } from '../records/read-timeout.ts'
 import { isRefusal } from '../records/readable-topics.ts'
 
 export interface Commit {

@@ -1,8 +1,7 @@
 /** The groups as the pages show them: state, members, lag and verdict. */
 
-import { describeShareRecords } from '@ottla/client/admin/share-records.ts'
-import { describeGroups, type GroupDescription, listGroups } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
+import { describeGroups, describeShareRecords, type GroupDescription, listGroups } from '@ottla/client/admin'
 import { ANSWER_MS_MAX } from '../cluster/log-directories.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Group, GroupSummary, RecordsInFlight } from '../views.ts'

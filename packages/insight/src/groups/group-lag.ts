@@ -1,7 +1,7 @@
 /** Computes the lag of groups in records and in seconds, with a verdict for each partition. */
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { systemClock } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin'
 import { inParallel } from '../in-parallel.ts'
 import { type CommitHistory, type GroupCommits, RECENT_COMMITS } from './commit-history.ts'
 import type { PastEnds } from './past-ends.ts'

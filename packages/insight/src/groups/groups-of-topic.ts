@@ -1,6 +1,7 @@
 /** Finds the groups that have committed offsets for a topic. Each group is asked, so this is for one page only. */
-import { listGroupOffsets, listGroups } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { listGroupOffsets, listGroups } from '@ottla/client/admin'
 import { inParallel } from '../in-parallel.ts'
 import type { TopicGroup } from '../views.ts'
 import { GROUP_MS_MAX } from './group-lag.ts'

@@ -2,8 +2,8 @@
  * The lag of a group over the last hour, minute by minute. It is computed from the times of its commits and of the records, so it is
  * there at the first look.
  */
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { listGroupOffsets } from '@ottla/client/admin.ts'
+import { systemClock } from '@ottla/base/time'
+import { listGroupOffsets } from '@ottla/client/admin'
 import type { Access } from '../cluster-memory.ts'
 import type { LagHistory } from '../views.ts'
 

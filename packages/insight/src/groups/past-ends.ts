@@ -2,8 +2,7 @@
  * Knows where partitions ended at times of the past: at the offset of the first record that came later. That does not change any more, so
  * each end is looked up once.
  */
-import type { Client } from '@ottla/client/client.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+import { type Client, listOffsets } from '@ottla/client'
 import { dropOldest } from '../drop-oldest.ts'
 
 export interface PastPlace {

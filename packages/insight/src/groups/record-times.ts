@@ -1,9 +1,8 @@
 /** Knows the times of the records that groups read next. A record is read once: while a group stands still, nothing is read again. */
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { type Isolation, listOffsets } from '@ottla/client/offsets.ts'
+import { type Client, type Isolation, listOffsets } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
 import { dropOldest } from '../drop-oldest.ts'
-import { patiently } from '../records/patiently.ts'
+import { patiently } from '../records/read-timeout.ts'
 import type { ReadableTopics } from '../records/readable-topics.ts'
 
 export interface Place {

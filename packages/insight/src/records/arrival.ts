@@ -3,8 +3,7 @@
  * partition may be older than those before it: a phone was offline, or a topic is a copy. A search that took such a time for the time
  * of the partition would show all records before it too late.
  */
-import type { Client } from '@ottla/client/client.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
+import { type Client, listOffsets } from '@ottla/client'
 
 export interface Unread {
   readonly partition: number

@@ -1,10 +1,9 @@
 /** Shows records as they arrive, without an end. If more arrive than people can read, some are left out and counted. */
 
-import { systemClock } from '@ottla/base/time/clock.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { EventLoopShare } from '@ottla/client/consumer/event-loop-share.ts'
-import { DisposedError } from '@ottla/client/errors.ts'
+import { systemClock } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { AssignedConsumer, EventLoopShare } from '@ottla/client/consumer'
+import { DisposedError } from '@ottla/client/errors'
 import type { RecordLine } from '../views.ts'
 import { filtered, type RecordFilter } from './record-filter.ts'
 import type { RecordReader } from './record-reader.ts'

@@ -8,8 +8,7 @@
  *
  * JSON may have the name of a field beside its value: `{"name":"password","value":"x"}`. Then all that stands beside the name is hidden.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { matchesWildcards } from '@ottla/base/wildcards.ts'
+import { getOrInsert, matchesWildcards } from '@ottla/base'
 
 export interface MaskRules {
   /** Names or paths, as `password`, `*secret*` or `card.number`. They count at every depth. */

@@ -1,5 +1,5 @@
 /** Reads the newest records of a topic, over all partitions. While nothing arrives, nothing is read again. */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import { Schemas } from '../formats/schemas.ts'
 import type { RecordRow } from '../views.ts'
 import { RecordFilter } from './record-filter.ts'

@@ -2,8 +2,8 @@
  * Reads from many topics for a user who may read only some of them. A broker refuses the whole reading and names one topic at a time, so
  * the topics are divided until the refused ones are found. They are left out for a while: then somebody may have granted the right.
  */
-import { type Clock, systemClock } from '@ottla/base/time/clock.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { type Clock, systemClock } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 
 const LEFT_OUT_MS = 60_000
 

@@ -4,8 +4,8 @@
  * Before the records of a batch are looked at one by one, the whole batch is searched for each text. Most batches of a search for
  * something rare end there.
  */
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import type { RecordCursor } from '@ottla/protocol/records/record-cursor.ts'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { RecordCursor } from '@ottla/protocol/records'
 import { SoughtText } from './sought-text.ts'
 
 /** JSON has characters as they are, unless there is a backslash. */

@@ -2,12 +2,10 @@
  * Shows the keys, values and headers of records as people read them: decoded, and without what is masked. A search compares the same
  * texts. So it finds what is shown, and cannot find what is hidden.
  */
-import { keptText } from '@ottla/base/kept-text.ts'
-import { ByteReader, FormatError } from '@ottla/client/registry/byte-reader.ts'
-import { readSchema, schemaHeader } from '@ottla/client/registry/wire-format.ts'
-import { RecordCursor } from '@ottla/protocol/records/record-cursor.ts'
-import { plainText } from '../formats/json-values.ts'
-import { mayBeMessagePack, messagePackJson } from '../formats/message-pack.ts'
+import { keptText } from '@ottla/base'
+import { RecordCursor } from '@ottla/protocol/records'
+import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
+import { mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
 import { type Schemas, schemaName, type Unreadable, unreadable } from '../formats/schemas.ts'
 import { fieldText, readJson, UNKNOWN_FIELD } from '../json-text.ts'
 import type { Content, ReasonCode, RecordRow } from '../views.ts'

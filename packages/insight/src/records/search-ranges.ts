@@ -2,8 +2,7 @@
  * The offsets that a search has still to read, and the cursor that names them in an address, so that another request goes on there:
  * `n` (newest first) or `o` (oldest first), then `_PARTITION.START.END` for each partition, in base 36.
  */
-import type { Client } from '@ottla/client/client.ts'
-import { listOffsets, type OffsetSpec } from '@ottla/client/offsets.ts'
+import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
 
 /** From `start` up to, but without, `end`. */
 export interface Range {

@@ -2,7 +2,7 @@
  * A text that somebody looks for, in all the forms that a record may have of it. The pages show `\u674e` of JSON as 李, and bytes that
  * are no text as hex and as a number. So a search has to find a record by each of these.
  */
-import { plainText } from '../formats/json-values.ts'
+import { plainText } from '@ottla/schemas/display'
 
 /** JSON always has these characters as they are, except in texts that some program has escaped as a whole. */
 const PLAIN = /^[\w .:+-]+$/

@@ -2,10 +2,9 @@
  * Says which records belong to a transaction that was aborted, or that has not ended. The brokers name the aborted transactions up to
  * the last stable offset, where the first open one begins. So what is before it is read in another way than what is behind it.
  */
-import type { Client } from '@ottla/client/client.ts'
-import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-import { listOffsets } from '@ottla/client/offsets.ts'
-import { isTransactional } from '@ottla/protocol/records/batch.ts'
+import { type Client, listOffsets } from '@ottla/client'
+import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer'
+import { isTransactional } from '@ottla/protocol/records'
 import type { RecordRow } from '../views.ts'
 
 export interface ReadRecord extends ConsumerRecord {

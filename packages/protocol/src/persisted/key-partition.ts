@@ -1,5 +1,5 @@
 /** Kafka's rule for the partition of a coordinator's topic to which a group id or a transactional id belongs. Pure. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 const INT32_MIN = -2147483648
 

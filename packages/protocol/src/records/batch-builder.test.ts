@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { BATCH_OVERHEAD, checkCrc, readBatchHeader } from './batch.ts'
-import { BatchBuilder, buildEndTransactionBatch, type NewRecord } from './batch-builder.ts'
-import type { Codec } from './compression.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import {
   GOLDEN_TIME_MS,
   goldenAbort,
@@ -12,7 +9,10 @@ import {
   goldenPlain,
   goldenRecords,
   goldenTransactional,
-} from './golden.fixture.ts'
+} from '../testing/golden-batches.ts'
+import { BATCH_OVERHEAD, checkCrc, readBatchHeader } from './batch.ts'
+import { BatchBuilder, buildEndTransactionBatch, type NewRecord } from './batch-builder.ts'
+import type { Codec } from './compression.ts'
 import { readRecords, scanRecords } from './record.ts'
 
 const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']

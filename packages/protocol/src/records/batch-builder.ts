@@ -2,8 +2,7 @@
  * Builds record batches. Each record is encoded into one growing buffer, which has space for the header at its start. `build`
  * compresses the records if necessary, and writes the header. batch.ts and record.ts describe the formats.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import { assert, freeBuffer } from '@ottla/base'
 import { BATCH_OVERHEAD, CONTROL_FLAG, LOG_APPEND_TIME_FLAG, TRANSACTIONAL_FLAG, writeBatchHeader } from './batch.ts'
 import { type Codec, compress, compressionNumber } from './compression.ts'
 import { endTransactionKey, endTransactionValue, mirrorEndKey, mirrorEndValue } from './control.ts'

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { GOLDEN_TIME_MS, goldenCommit, goldenPlain, goldenTransactional } from '../testing/golden-batches.ts'
 import {
   assignOffset,
   BATCH_INCOMPLETE,
@@ -22,7 +23,6 @@ import {
   readBatchHeader,
   setMaxTimestamp,
 } from './batch.ts'
-import { GOLDEN_TIME_MS, goldenCommit, goldenPlain, goldenTransactional } from './golden.fixture.ts'
 
 test('a header is read as Kafka wrote it', () => {
   assert.deepEqual(readBatchHeader(goldenTransactional, 0), {

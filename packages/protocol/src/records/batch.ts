@@ -28,7 +28,7 @@
  * The functions take the buffer and the position of the batch, and allocate nothing. The 61 bytes of the header must be in the
  * buffer; nextBatchAt checks that. What becomes of an int64 outside the safe integers is in int64.ts.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { crc32c } from './crc32c.ts'
 import { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
 

@@ -3,7 +3,7 @@
  * new buffer exist together, at most 1.5 times the maximum.
  */
 
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
+import { freeBuffer } from '@ottla/base'
 import { refuseOver } from './decompression-error.ts'
 
 /** How much memory a Scratch keeps. The largest batch that brokers accept by default decompresses to about this size. */

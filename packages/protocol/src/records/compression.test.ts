@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync, zstdCompressSync } from 'node:zlib'
-import * as fc from '@ottla/base/fast-check.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import { seededRandom } from '@ottla/base/random.ts'
+import { freeBuffer, seededRandom } from '@ottla/base'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { mutated, numbersFrom } from '../testing/mutate.ts'
 import {
   type Codec,
   codecOf,
@@ -16,7 +16,6 @@ import {
   Scratch,
 } from './compression.ts'
 import { xxh32 } from './lz4-frame.ts'
-import { mutated, numbersFrom } from './mutate.fixture.ts'
 
 const MEBI = 1024 * 1024
 const CODECS = ['gzip', 'snappy', 'lz4', 'zstd'] as const

@@ -10,17 +10,14 @@
  * - snappy and lz4: see snappy-stream.ts and lz4-frame.ts.
  */
 import type * as Zlib from 'node:zlib'
-import { assert, unreachable } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import { LazyModule } from '@ottla/base/lazy-module.ts'
+import { assert, deferred, freeBuffer, LazyModule, unreachable } from '@ottla/base'
 import type { Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
 import { compressLz4, compressLz4InPool, decompressLz4, decompressLz4Blocks } from './lz4-frame.ts'
 import { compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
 import { zstdFrames } from './zstd-frames.ts'
 
-export { MissingModuleError } from '@ottla/base/lazy-module.ts'
+export { MissingModuleError } from '@ottla/base'
 export { Scratch } from './bounded-output.ts'
 export { DecompressionError, type DecompressionErrorKind } from './decompression-error.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { goldenAbort, goldenCommit, goldenPlain } from '../testing/golden-batches.ts'
 import { BatchBuilder } from './batch-builder.ts'
 import { readControlRecord } from './control.ts'
-import { goldenAbort, goldenCommit, goldenPlain } from './golden.fixture.ts'
 import { RecordFormatError } from './record-cursor.ts'
 
 function controlBatch(...records: { key: Buffer | null; value: Buffer | null }[]): Buffer {

@@ -10,7 +10,7 @@
  *
  * Later versions may add fields at the end of both. They are ignored.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import {
   BATCH_OVERHEAD,
   batchAttributes,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
+import { numbersFrom } from '../testing/mutate.ts'
 import { crc32c, crc32cPlain } from './crc32c.ts'
-import { numbersFrom } from './mutate.fixture.ts'
 
 test('the checksum matches the published test vectors of CRC-32C', () => {
   assert.equal(crc32c(Buffer.from('123456789')), 0xe3069283)

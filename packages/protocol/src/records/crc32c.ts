@@ -3,7 +3,7 @@
  * From a few hundred bytes on the native module is faster. For fewer bytes, and if the native module is missing, JavaScript tables are
  * used.
  */
-import { LazyModule } from '@ottla/base/lazy-module.ts'
+import { LazyModule } from '@ottla/base'
 
 interface Crc32Module {
   crc32c(input: Uint8Array): number

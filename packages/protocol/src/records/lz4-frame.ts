@@ -16,7 +16,7 @@
  * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
  * dictionary are refused, because Kafka has no way to transmit the dictionary.
  */
-import { LazyModule } from '@ottla/base/lazy-module.ts'
+import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
 

@@ -1,5 +1,5 @@
 /** The murmur2 hash of Kafka's clients, which decides the partition of a record with a key. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995

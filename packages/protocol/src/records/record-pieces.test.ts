@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { mutated, numbersFrom } from '../testing/mutate.ts'
 import { BATCH_OVERHEAD, LOG_OVERHEAD } from './batch.ts'
 import { BatchBuilder } from './batch-builder.ts'
 import { compress, compressionNumber } from './compression.ts'
-import { mutated, numbersFrom } from './mutate.fixture.ts'
 import { readRecords } from './record.ts'
 
 /** Of an lz4 frame: its records are decompressed in pieces of this size. */

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { GOLDEN_TIME_MS, goldenCompressed, goldenPlain, goldenTransactional } from '../testing/golden-batches.ts'
+import { mutated, numbersFrom } from '../testing/mutate.ts'
 import { BATCH_OVERHEAD, setMaxTimestamp } from './batch.ts'
 import { BatchBuilder, type NewRecord } from './batch-builder.ts'
 import { DecompressionError } from './compression.ts'
-import { GOLDEN_TIME_MS, goldenCompressed, goldenPlain, goldenTransactional } from './golden.fixture.ts'
-import { mutated, numbersFrom } from './mutate.fixture.ts'
 import { readRecords, recordsSection, type ScanVerdict, scanRecords } from './record.ts'
 import { RecordFormatError } from './record-cursor.ts'
 

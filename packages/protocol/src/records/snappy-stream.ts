@@ -13,7 +13,7 @@
  * reader, this one accepts a header between chunks (several streams in a row), and ignores one to three bytes at the end.
  */
 
-import { LazyModule } from '@ottla/base/lazy-module.ts'
+import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { DecompressionError, refuseOver } from './decompression-error.ts'
 

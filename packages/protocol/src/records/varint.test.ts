@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { readVarlong64, varintBytes, varlongBytes, writeVarint, writeVarlong, writeVarlong64 } from './varint.ts'
 
 /** Zigzag LEB128 by the definition, in exact arithmetic. */

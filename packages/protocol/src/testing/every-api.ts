@@ -1,6 +1,6 @@
 /** For tests: the tables of Kafka's APIs by their keys. The files with five digits are Ottla's own APIs. */
 import { join } from 'node:path'
-import { NodeDisk } from '@ottla/base/disk/node-disk.ts'
+import { NodeDisk } from '@ottla/base/disk'
 import type { AnyApi } from '../codec.ts'
 
 const FOLDER = join(import.meta.dirname, '../apis')

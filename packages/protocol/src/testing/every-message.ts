@@ -1,5 +1,5 @@
 /** For tests: every message that has a table, and arbitrary values for each. Not imported by production code. */
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { Message } from '../codec.ts'
 import * as consumerProtocol from '../embedded/consumer-protocol.ts'
 import * as consumerGroups from '../persisted/consumer-groups.ts'

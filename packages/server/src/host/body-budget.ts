@@ -1,6 +1,6 @@
 /** Bounds the memory that the bodies of one service's requests and answers take outside its thread. That memory is the broker's. */
-import type { HttpRequest } from '@ottla/base/network/http-server.ts'
-import { HttpError } from '@ottla/service/host.ts'
+import type { HttpRequest } from '@ottla/base/http'
+import { HttpError } from '@ottla/service/host'
 
 /** A record of the default size fits in, also in base64. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024

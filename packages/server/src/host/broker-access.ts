@@ -2,13 +2,18 @@
  * How services reach the brokers of `ottla start` as clients, taken from their settings: the listeners, with their mechanisms and
  * certificates. Certificates are read again when their files change.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { ClientTls } from '@ottla/base/network/tls/tls-settings.ts'
-import { optionsOfBroker } from '@ottla/broker/cluster-options.ts'
-import type { BrokerConfig, Listener } from '@ottla/broker/config.ts'
-import type { ListenerTls } from '@ottla/broker/network/listener-tls.ts'
-import { bracketed, configFor, type StartOptions } from '@ottla/broker/start-options.ts'
-import type { ClusterAddress, ServiceConfig } from '@ottla/service/host.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { ClientTls } from '@ottla/base/tls'
+import {
+  type BrokerConfig,
+  bracketed,
+  configFor,
+  type Listener,
+  optionsOfBroker,
+  type StartOptions,
+} from '@ottla/broker/options'
+import type { ListenerTls } from '@ottla/broker/tls'
+import type { ClusterAddress, ServiceConfig } from '@ottla/service/host'
 import {
   forClients,
   hasCertifiedCallers,
@@ -111,10 +116,10 @@ async function certificatesOf(
   ports: StartOptions['ports'] = {},
 ): Promise<ListenerTls> {
   const [{ ListenerTls }, { NodeDisk }, { systemClock }, { systemTimers }] = await Promise.all([
-    import('@ottla/broker/network/listener-tls.ts'),
-    import('@ottla/base/disk/node-disk.ts'),
-    import('@ottla/base/time/clock.ts'),
-    import('@ottla/base/time/node-timers.ts'),
+    import('@ottla/broker/tls'),
+    import('@ottla/base/disk'),
+    import('@ottla/base/time'),
+    import('@ottla/base/time'),
   ])
   const { certificateFiles: files = new NodeDisk(), clock = systemClock, timers = systemTimers } = ports
   const kind = { name: listener.name, hasSasl: hasSasl(listener), isBetweenBrokers: false, hasPeers: true }

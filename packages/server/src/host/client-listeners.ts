@@ -1,8 +1,7 @@
 /** At which listeners people use services, and how they authenticate there. */
-import { parseJaas } from '@ottla/base/jaas.ts'
-import { type BrokerConfig, items, type Listener } from '@ottla/broker/config.ts'
-import type { StartOptions } from '@ottla/broker/start-options.ts'
-import type { SaslMechanism } from '@ottla/service/host.ts'
+import { parseJaas } from '@ottla/base'
+import { type BrokerConfig, items, type Listener, type StartOptions } from '@ottla/broker/options'
+import type { SaslMechanism } from '@ottla/service/host'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
 const HTTP = 'HTTP'

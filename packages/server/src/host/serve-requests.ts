@@ -1,11 +1,9 @@
 /** The side of service-thread.ts inside the thread: passes its messages to the service, and the service's log and questions back. */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
-import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
-import type { BackgroundThreadHost } from '@ottla/base/threads/background-thread.ts'
-import type { Traffic } from '@ottla/service/host.ts'
-import type { RuntimePorts, ServiceRuntime } from '@ottla/service/runtime.ts'
+import { type Deferred, deferred, freeBuffer } from '@ottla/base'
+import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
+import type { BackgroundThreadHost } from '@ottla/base/threads'
+import type { Traffic } from '@ottla/service/host'
+import type { RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
 import type { FromThread, ToThread } from './thread-messages.ts'
 
 export type Runtime = Pick<ServiceRuntime, 'answer' | 'metrics'>

@@ -3,9 +3,8 @@
  * `--http`, and routes each by its path. Each start loads this file; all other code is loaded with the first request, so an unused
  * service costs no thread and no module.
  */
-import type { HttpAnswer, HttpRequest } from '@ottla/base/network/http-server.ts'
-import { NO_CONSOLE } from '@ottla/broker/network/browser-connections.ts'
-import type { HttpServices, StartOptions } from '@ottla/broker/start-options.ts'
+import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import { type HttpServices, NO_CONSOLE, type StartOptions } from '@ottla/broker/options'
 import type { ServiceEntry } from '../services.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 

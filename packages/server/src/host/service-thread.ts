@@ -3,13 +3,12 @@
  * the broker's event loop. The thread starts with the first request that passes the guard, and ends when it is idle, which frees its
  * memory. If it fails, its requests fail, and the next request starts a new thread.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { HttpAnswer, HttpRequest } from '@ottla/base/network/http-server.ts'
-import { counter } from '@ottla/base/prometheus-text.ts'
-import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads/background-thread.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { type Deferred, deferred, freeBuffer } from '@ottla/base'
+import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { Logger } from '@ottla/base/logging'
+import { counter } from '@ottla/base/metrics'
+import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
+import type { Timer, Timers } from '@ottla/base/time'
 import {
   errorAnswer,
   type ForwardedCaller,
@@ -20,7 +19,7 @@ import {
   type ServiceConfig,
   type ServiceRequest,
   type Traffic,
-} from '@ottla/service/host.ts'
+} from '@ottla/service/host'
 import { BodyBudget, hasBody } from './body-budget.ts'
 import type { FromThread, Question, Reply, ToThread } from './thread-messages.ts'
 import { TokenGuesses } from './token-guesses.ts'

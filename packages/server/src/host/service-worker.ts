@@ -1,8 +1,7 @@
 /** The module of a service's thread. The service and its router are loaded only here. */
-import { serveBackgroundThread } from '@ottla/base/threads/node-background-thread.ts'
-import { stepBack } from '@ottla/base/threads/thread-priority.ts'
-import type { ServiceConfig } from '@ottla/service/host.ts'
-import { ServiceRuntime } from '@ottla/service/runtime.ts'
+import { serveBackgroundThread, stepBack } from '@ottla/base/threads'
+import type { ServiceConfig } from '@ottla/service/host'
+import { ServiceRuntime } from '@ottla/service/runtime'
 import { SERVICES } from '../services.ts'
 import { serveRequests } from './serve-requests.ts'
 

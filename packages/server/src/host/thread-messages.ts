@@ -2,10 +2,10 @@
  * The messages between the HTTP server and the thread of a service. The HTTP server asks for each part of a streamed answer, so the
  * thread works no faster than the caller reads.
  */
-import type { LogFields } from '@ottla/base/logging/logger.ts'
-import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
-import type { HttpAnswer } from '@ottla/base/network/http-server.ts'
-import type { ServiceRequest, Traffic } from '@ottla/service/host.ts'
+
+import type { HttpAnswer } from '@ottla/base/http'
+import type { LogFields, LogLevel } from '@ottla/base/logging'
+import type { ServiceRequest, Traffic } from '@ottla/service/host'
 
 /** Each gets one Reply with its id. */
 export type Question =

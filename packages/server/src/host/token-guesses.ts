@@ -2,9 +2,9 @@
  * Makes it slow to guess the token of a service, and tells the log who tries. A wrong token is answered late, and one address can wait for
  * few such answers at a time. Who has the right one notices nothing, unless somebody at the same address is guessing.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { blockOf } from '@ottla/service/host.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Timers } from '@ottla/base/time'
+import { blockOf } from '@ottla/service/host'
 
 const WAIT_MS = 1_000
 /** From one address at the same time. */

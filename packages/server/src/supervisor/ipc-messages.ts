@@ -3,11 +3,10 @@
  * other. All of it is plain data, as JSON.
  */
 
-import type { LogLevel } from '@ottla/base/logging/node-logger.ts'
-import type { IgnoredKey } from '@ottla/broker/config.ts'
-import type { StoreQuestion, StoreReply } from '@ottla/broker/metadata/store/shared/store-calls.ts'
-import type { StartOptions } from '@ottla/broker/start-options.ts'
-import type { Traffic } from '@ottla/service/host.ts'
+import type { LogLevel } from '@ottla/base/logging'
+import type { IgnoredKey, StartOptions } from '@ottla/broker/options'
+import type { StoreQuestion, StoreReply } from '@ottla/metadata/shared'
+import type { Traffic } from '@ottla/service/host'
 import type { Explanation } from '../start-errors.ts'
 
 export interface LogSettings {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { MemoryStore } from '@ottla/broker/metadata/store/memory-store.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { MemoryStore } from '@ottla/metadata/memory'
 import { FakeChildren, READY } from '../testing/fake-children.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 

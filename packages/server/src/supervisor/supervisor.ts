@@ -5,8 +5,8 @@
  * end too: what they have acknowledged is on the disk, and the next start finds it.
  */
 
-import { aborted, deferred } from '@ottla/base/deferred.ts'
-import type { ChildProcesses } from '@ottla/base/process/child-processes.ts'
+import { aborted, deferred } from '@ottla/base'
+import type { ChildProcesses } from '@ottla/base/child-processes'
 import {
   checkClusterOptions,
   isFormatted,
@@ -16,11 +16,11 @@ import {
   openSharedStore,
   optionsOfBroker,
   optionsOnEtcd,
+  portsFor,
   withEvenLeaders,
   withListenersOfFiles,
-} from '@ottla/broker/cluster-options.ts'
-import { portsFor } from '@ottla/broker/default-ports.ts'
-import type { Traffic } from '@ottla/service/host.ts'
+} from '@ottla/broker/options'
+import type { Traffic } from '@ottla/service/host'
 import { BrokerProcessError, type Explanation } from '../start-errors.ts'
 import type { BrokerReady, LogSettings } from './ipc-messages.ts'
 import { SupervisedBroker } from './supervised-broker.ts'

@@ -1,7 +1,7 @@
 /** Counts the traffic of a broker in a process of its own, and asks for that of all brokers, for the services of this one. */
 
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Traffic } from '@ottla/service/host.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import type { Traffic } from '@ottla/service/host'
 import type { FromBroker } from './ipc-messages.ts'
 
 /** A broker, as far as its bytes are counted. */

@@ -7,9 +7,10 @@
  *
  * The kernel does not end a process that waits for a disk. Its directory is still in use then, so its place stays empty.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { ChildProcess } from '@ottla/base/process/child-processes.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+
+import type { ChildProcess } from '@ottla/base/child-processes'
+import type { Logger } from '@ottla/base/logging'
+import type { Timer, Timers } from '@ottla/base/time'
 
 const PING_INTERVAL_MS = 5_000
 /** A minute. The cluster has given the leaderships of the broker to others long before. */

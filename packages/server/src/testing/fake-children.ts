@@ -1,6 +1,6 @@
 /** Broker processes without a broker, whose messages and ends the test decides. */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { ChildProcess, ChildProcesses } from '@ottla/base/process/child-processes.ts'
+import { deferred } from '@ottla/base'
+import type { ChildProcess, ChildProcesses } from '@ottla/base/child-processes'
 import type { BrokerReady, FromBroker, ToBroker } from '../supervisor/ipc-messages.ts'
 
 export const READY: BrokerReady = { bootstrap: 'name:7000', port: 7000, httpPort: null, ignoredSettings: [] }

@@ -2,8 +2,8 @@
  * Finds the records that a reader with read_committed has to see, from the markers in the log alone. So it does not depend
  * on the brokers' own list of transactions, which it checks. Pure.
  */
-import { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { FetchedBatch } from '@ottla/client/consumer'
+import { ZERO_UUID } from '@ottla/protocol'
 import {
   batchAttributes,
   batchesIn,
@@ -12,8 +12,8 @@ import {
   isControl,
   isTransactional,
   readBatchHeader,
-} from '@ottla/protocol/records/batch.ts'
-import { readControlRecord } from '@ottla/protocol/records/control.ts'
+  readControlRecord,
+} from '@ottla/protocol/records'
 import { type FinalLog, type Place, type Seen, seenOf } from '../workloads/workload.ts'
 
 export interface CommittedLog extends FinalLog {

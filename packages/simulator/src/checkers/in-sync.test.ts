@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TopicImage } from '@ottla/broker/metadata/image/metadata-image.ts'
+import type { TopicImage } from '@ottla/metadata'
 import { InSyncSets } from './in-sync.ts'
 
 const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAABQ'

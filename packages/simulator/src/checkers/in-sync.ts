@@ -4,9 +4,10 @@
  *
  * Only for topics where all records have acks=all. Records with acks=1 are committed before the leader has synced them.
  */
-import type { Log } from '@ottla/broker/log/log.ts'
-import type { MetadataImage } from '@ottla/broker/metadata/image/metadata-image.ts'
-import type { Partition } from '@ottla/broker/partition/partition.ts'
+
+import type { Partition } from '@ottla/broker/testing/internals.ts'
+import type { MetadataImage } from '@ottla/metadata'
+import type { Log } from '@ottla/storage'
 
 export interface Replica {
   readonly brokerId: number

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AssertionError } from '@ottla/base/assert.ts'
-import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
+import { AssertionError } from '@ottla/base'
+import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { mistakeIn } from './log-lines.ts'
 
 const line = (error: unknown): LogLine => ({ level: 'error', message: 'Fetch failed', fields: { error } })

@@ -2,9 +2,9 @@
  * Reads the log lines of the brokers. Some lines show an event that the run counts. A line with an error that only a mistake
  * in our own code can cause is an anomaly.
  */
-import { AssertionError } from '@ottla/base/assert.ts'
-import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
-import { LOST_MARKER } from '@ottla/broker/partition/partition-transactions.ts'
+import { AssertionError } from '@ottla/base'
+import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
+import { LOST_MARKER } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { EventName, Events } from './events.ts'
 

@@ -1,9 +1,9 @@
 /** The logs of all replicas on disk after all brokers have stopped, byte by byte. */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { LOSS_REASONS, TRUNCATED_NAME } from '@ottla/broker/partition/storage/truncated-records.ts'
-import { FetchedBatch } from '@ottla/client/consumer/fetched-batch.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { batchBaseOffset, batchesIn, batchLastOffset, checkCrc } from '@ottla/protocol/records/batch.ts'
+import type { Disk } from '@ottla/base/disk'
+import { LOSS_REASONS, TRUNCATED_NAME } from '@ottla/broker/testing/internals.ts'
+import { FetchedBatch } from '@ottla/client/consumer'
+import { ZERO_UUID } from '@ottla/protocol'
+import { batchBaseOffset, batchesIn, batchLastOffset, checkCrc } from '@ottla/protocol/records'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
 import { nameOf, type Place, type Seen, seenOf } from '../workloads/workload.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
 import type { Reading } from '../workloads/produce-and-read.ts'
 import type { ToldTransaction } from '../workloads/transaction-history.ts'
 import { type CommittedLog, committedIn } from './committed-records.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
+import type { PartitionImage } from '@ottla/metadata'
 import { Keepers } from './watch.ts'
 
 function sets(fields: Partial<PartitionImage>): PartitionImage {

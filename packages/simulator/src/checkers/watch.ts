@@ -3,16 +3,14 @@
  * within its log, and must not move back within its epoch.
  */
 
-import { possibleLeaders } from '@ottla/broker/metadata/controller/partition-change.ts'
-import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
-import { verifyImage, verifySuccession } from '@ottla/broker/metadata/image/verify-image.ts'
-import type { Partition } from '@ottla/broker/partition/partition.ts'
+import { type Partition, possibleLeaders } from '@ottla/broker/testing/internals.ts'
+import { isReassigned, type MetadataImage, type PartitionImage, verifyImage, verifySuccession } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
 import type { Place } from '../workloads/workload.ts'
 import type { Events } from './events.ts'
 import { InSyncSets, type Replica } from './in-sync.ts'
-import { Life } from './life.ts'
+import { Life } from './liveness.ts'
 import { LogLines } from './log-lines.ts'
 
 const GROUPS = '__consumer_offsets'

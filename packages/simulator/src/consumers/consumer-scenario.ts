@@ -3,11 +3,11 @@
  * and transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances and responses are lost. The broker
  * has no faults: this scenario tests the client.
  */
-import type { Random } from '@ottla/base/random.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import { createTopics, listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Random } from '@ottla/base'
+import { pause } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { createTopics, listGroupOffsets } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from '../cluster.ts'
 import { committedLog } from '../final-checks.ts'
 import type { Scenario } from '../search/scenario.ts'

@@ -1,5 +1,5 @@
 /** What a run of the scenario `consumers` draws once: the options of its applications, and what happens to them. */
-import type { GroupConsumerOptions } from '@ottla/client/consumer/group-consumer-options.ts'
+import type { GroupConsumerOptions } from '@ottla/client/consumer'
 import type { Trial } from '../search/trial.ts'
 
 export const INPUT = 'orders'

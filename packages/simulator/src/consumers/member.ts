@@ -1,9 +1,6 @@
 /** One consumer of an application, from `join` to `leave`: how it reads, and what its handlers and timers do to it. */
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
-import type { HandlerContext } from '@ottla/client/consumer/group/handler-call.ts'
-import type { GroupPartition } from '@ottla/client/consumer/group/membership.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-import { DisposedError, ProducerFencedError } from '@ottla/client/errors.ts'
+import { type ConsumerRecord, GroupConsumer, type GroupPartition, type HandlerContext } from '@ottla/client/consumer'
+import { DisposedError, ProducerFencedError } from '@ottla/client/errors'
 import { GROUP, INPUT, PARTITIONS } from './consumer-setup.ts'
 import type { ApplicationOptions } from './handler.ts'
 import { Handler } from './handler.ts'

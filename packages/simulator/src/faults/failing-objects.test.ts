@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
-import { objectContract } from '@ottla/base/objects/object-contract.ts'
-import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { seededRandom } from '@ottla/base'
+import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { objectContract } from '@ottla/base/testing/object-contract.ts'
 import { FailingObjects, type ObjectFault } from './failing-objects.ts'
 
 /** Longer than any answer. */

@@ -3,7 +3,7 @@
  * may take effect long after its sender has timed out, and a duplicate of one that has succeeded may arrive late. It can also have the
  * quirks of stores that are only partly compatible with S3. The objects are in the backing store.
  */
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred, type Random } from '@ottla/base'
 import {
   bytesSource,
   LIST_LENGTH_MAX,
@@ -16,9 +16,8 @@ import {
   ObjectStoreError,
   type PutOptions,
   readWhole,
-} from '@ottla/base/objects/object-store.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+} from '@ottla/base/objects'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 
 /** The latency of a request, and that of its response, while requests fail. */
 const DELAY_MS_MAX = 150

@@ -2,9 +2,9 @@
  * Decides which faults a run has, and when and where each begins. A run has a few kinds of faults. Some begin at random times; the others
  * begin within milliseconds after a broker has reached a probed state, usually at that broker. Every fault ends at the latest at `heal`.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
-import type { StateName } from '@ottla/broker/probes/probes.ts'
+import type { Random } from '@ottla/base'
+import type { StateName } from '@ottla/base/probes'
+import type { Timer } from '@ottla/base/time'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 import type { Fault, FaultHost } from './fault.ts'

@@ -1,5 +1,5 @@
 /** The types that all kinds of faults use. */
-import type { Random } from '@ottla/base/random.ts'
+import type { Random } from '@ottla/base'
 import type { Events } from '../checkers/events.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 

@@ -1,5 +1,5 @@
 /** Damage to single files of one broker: lasting read errors, flipped bits, and files that are gone. */
-import { JOURNAL_PREFIX } from '@ottla/broker/log/files/file-names.ts'
+import { JOURNAL_PREFIX } from '@ottla/storage'
 import { copyOf } from '../disk-copy.ts'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
 import { restartChanged } from './changed-restart.ts'

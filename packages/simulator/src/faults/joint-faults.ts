@@ -2,7 +2,7 @@
  * Combined faults: all machines lose their power; a broker is restarted again and again while the leader's reports about it
  * arrive late; several leaders die one after another.
  */
-import { NO_CONTROLLER, NO_LEADER } from '@ottla/broker/metadata/image/metadata-image.ts'
+import { NO_CONTROLLER, NO_LEADER } from '@ottla/metadata'
 import { SECOND_DIRECTORY } from '../machine.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'

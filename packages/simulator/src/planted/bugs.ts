@@ -12,18 +12,18 @@ import { QUEUE_BUGS } from './queue-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
-const REPLICAS = 'broker/src/partition/leader/leader-term.ts'
+const REPLICAS = 'broker/src/partition/leader/leader-epoch-state.ts'
 const LEADER_APPENDS = 'broker/src/partition/leader/leader-appends.ts'
 const LEADER_ROLE = 'broker/src/partition/leader/leader-role.ts'
-const LOG = 'broker/src/log/log.ts'
-const LOG_CHANGES = 'broker/src/log/log-changes.ts'
+const LOG = 'storage/src/log.ts'
+const LOG_CHANGES = 'storage/src/log-changes.ts'
 const PARTITION = 'broker/src/partition/partition.ts'
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
 const PARTITION_READ = 'broker/src/handlers/fetch/partition-read.ts'
-const ISR_PLANS = 'broker/src/metadata/controller/isr-plans.ts'
-const OBJECT_WRITER = 'broker/src/log/diskless/object-writer.ts'
+const ISR_PLANS = 'broker/src/cluster/controller/isr-plans.ts'
+const OBJECT_WRITER = 'storage/src/diskless/object-writer.ts'
 const OBJECT_SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
-const LIVENESS = 'broker/src/metadata/controller/liveness-plans.ts'
+const LIVENESS = 'broker/src/cluster/controller/liveness-plans.ts'
 
 const DIVERGENCE_BY_OFFSET_ALONE: Edit = {
   file: PARTITION_READ,
@@ -37,7 +37,7 @@ const CUT_WITHOUT_OWN_EPOCHS: Edit = {
   to: 'log.logEndOffset)',
 }
 
-const PLACEMENT = 'broker/src/metadata/controller/placement.ts'
+const PLACEMENT = 'broker/src/cluster/controller/placement.ts'
 const CONNECTION = 'broker/src/network/connection.ts'
 const MAY_START = 'this.#unanswered === 0 || apiKey === this.#pipelinedKey'
 
@@ -69,7 +69,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'uneven-replicas',
-    focus: 'packages/broker/src/metadata/controller/placement.test.ts',
+    focus: 'packages/broker/src/cluster/controller/placement.test.ts',
     what: 'Rounds are counted from the random start instead of the first partition, so brokers get unequal numbers of replicas',
     edits: [
       {
@@ -261,7 +261,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A fetch from the middle of a batch begins with the batch behind it',
     edits: [
       {
-        file: 'broker/src/log/tail/tail.ts',
+        file: 'storage/src/tail/tail.ts',
         from: 'let batch = batchHolding(this.#chunks[index]!, offset)',
         to: `let batch = batchHolding(this.#chunks[index]!, offset)
     if (this.#chunks[index]!.baseOffsets[batch]! < offset) batch++`,
@@ -307,7 +307,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'same-epoch-after-return',
-    focus: 'packages/broker/src/metadata/controller/acknowledged.test.ts',
+    focus: 'packages/broker/src/cluster/controller/acknowledged.test.ts',
     what: 'A single replica that has lost unsynced records in a crash continues in the epoch in which it wrote them',
     edits: [
       {
@@ -378,7 +378,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'KIP-966: with write.caching a replica that has lost its power may lead without what it had acknowledged',
     edits: [
       {
-        file: 'broker/src/metadata/controller/broker-plans.ts',
+        file: 'broker/src/cluster/controller/broker-plans.ts',
         from: 'before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch',
         to: 'false',
       },
@@ -392,11 +392,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'dead-brokers-count-as-enough',
-    focus: 'packages/broker/src/metadata/controller/acknowledged.test.ts',
+    focus: 'packages/broker/src/cluster/controller/acknowledged.test.ts',
     what: 'The first broker to return after a crash of all is no candidate, because the others are not fenced yet',
     edits: [
       {
-        file: 'broker/src/metadata/controller/partition-change.ts',
+        file: 'broker/src/cluster/controller/partition-change.ts',
         from: 'rules.isEligible(id) && rules.hasSession(id)',
         to: 'rules.isEligible(id)',
       },
@@ -408,7 +408,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replica in doubt leads before the other candidates have reported their logs',
     edits: [
       {
-        file: 'broker/src/metadata/controller/election-scheduler.ts',
+        file: 'broker/src/cluster/controller/election-scheduler.ts',
         from: "if (leftMs <= 0) return 'timeout'",
         to: "return 'timeout'",
       },
@@ -420,7 +420,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replica that has lost a segment before its last one leads, or rejoins the ISR, without those records',
     edits: [
       {
-        file: 'broker/src/log/recovery/missing-segments.ts',
+        file: 'storage/src/recovery/missing-segments.ts',
         from: 'return lost.length === 0 ? null : Math.min(...lost)',
         to: 'return null',
       },
@@ -437,7 +437,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         to: 'if (partition.replicas.length === 1 || (isr.length === 0 && !doubted.includes(partition.leader) && withLosses.length === 0 && mayComeBack(image, partition.leader, options))) {',
       },
       {
-        file: 'broker/src/metadata/controller/leader-election-plans.ts',
+        file: 'broker/src/cluster/controller/leader-election-plans.ts',
         from: 'if (hasLeader(image, partition) && isAsWanted)',
         to: 'if (partition.leader !== NO_LEADER && isAsWanted)',
       },
@@ -455,7 +455,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'An unclean election prefers a replica with deleted records to an empty one that is up to date',
     edits: [
       {
-        file: 'broker/src/metadata/controller/replica-logs.ts',
+        file: 'broker/src/cluster/controller/replica-logs.ts',
         from: 'logs.filter(({ endOffset }) => endOffset > deletedBelow)',
         to: 'logs.filter(({ startOffset, endOffset }) => endOffset > startOffset)',
       },
@@ -484,7 +484,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A late copy of a commit moves the offset of its group back',
     edits: [
       {
-        file: 'broker/src/coordinator/group/late-copies.ts',
+        file: 'broker/src/coordinator/group/stale-requests.ts',
         from: 'mayHarm && refuseOnce(known.refused, connectionId)',
         to: 'false',
       },
@@ -618,7 +618,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'Readers of committed records get those of open transactions',
     edits: [
       {
-        file: 'broker/src/log/producers/producer-state.ts',
+        file: 'storage/src/producers/producer-state.ts',
         from: 'let offset = Math.min(highWatermark, this.firstUnstableOffset)',
         to: 'let offset = highWatermark',
       },
@@ -642,7 +642,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'Deletions and ends of transactions are compacted away while a replica is away, which never hears of them',
     edits: [
       {
-        file: 'broker/src/partition/upkeep/log-cleaner.ts',
+        file: 'broker/src/partition/maintenance/log-cleaner.ts',
         from: 'if (partition.image.replicas.length === 1) return nowMs',
         to: 'return nowMs',
       },
@@ -709,12 +709,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A broker that was restored from a copy counts as in sync with everything that it had before',
     edits: [
       {
-        file: 'broker/src/metadata/controller/broker-plans.ts',
+        file: 'broker/src/cluster/controller/broker-plans.ts',
         from: 'isAnyMissing || outdatedDirectories(image, command).length > 0',
         to: 'isAnyMissing',
       },
       {
-        file: 'broker/src/metadata/controller/broker-plans.ts',
+        file: 'broker/src/cluster/controller/broker-plans.ts',
         from: 'command.stoppedEpoch !== before?.epoch',
         to: '(command.stoppedEpoch !== before?.epoch && outdatedDirectories(image, command).length === 0)',
       },
@@ -726,7 +726,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'When a log is cut, its index keeps the offset and position of a batch that is gone',
     edits: [
       {
-        file: 'broker/src/log/segment/offset-index.ts',
+        file: 'storage/src/segment/offset-index.ts',
         from: 'this.#entries.truncate(this.#lastAtOrBelow(offset - this.#baseOffset - 1) + 1)',
         to: 'this.#entries.truncate(Math.min(this.count, this.#lastAtOrBelow(offset - this.#baseOffset - 1) + 2))',
       },
@@ -738,7 +738,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A partition that was without a leader begins again with leader epoch 0',
     edits: [
       {
-        file: 'broker/src/metadata/controller/partition-change.ts',
+        file: 'broker/src/cluster/controller/partition-change.ts',
         from: 'leaderEpoch: before.leaderEpoch + (isLeaderChanged ? 1 : 0)',
         to: 'leaderEpoch: before.leader === NO_LEADER ? 0 : before.leaderEpoch + (isLeaderChanged ? 1 : 0)',
       },
@@ -762,7 +762,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'The size of a log has each sealed segment twice, so retention by size deletes too early',
     edits: [
       {
-        file: 'broker/src/log/log-segments.ts',
+        file: 'storage/src/log-segments.ts',
         from: 'this.#sealedBytes += last.bytes',
         to: 'this.#sealedBytes += 2 * last.bytes',
       },
@@ -774,7 +774,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replica that a reassignment has removed stays in the in-sync set',
     edits: [
       {
-        file: 'broker/src/metadata/controller/partition-change.ts',
+        file: 'broker/src/cluster/controller/partition-change.ts',
         from: 'return { assignment, sets: nextSets(after, { ...change, isr: sets.isr }, rules) }',
         to: 'return { assignment, sets }',
       },
@@ -786,7 +786,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'Retention deletes nothing while the disk has no room for new files',
     edits: [
       {
-        file: 'broker/src/partition/upkeep/log-retention.ts',
+        file: 'broker/src/partition/maintenance/log-retention.ts',
         from: 'for (let asked = -1; log.changes.canShrink; )',
         to: 'for (let asked = -1; log.changes.canShrink && log.canRoll; )',
       },
@@ -798,7 +798,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A topic that gets more replicas takes no records before they have copied everything',
     edits: [
       {
-        file: 'broker/src/metadata/image/metadata-image.ts',
+        file: 'metadata/src/image/metadata-image.ts',
         from: 'Math.min(minInSyncReplicas, replicas.length - addingReplicas.length)',
         to: 'Math.min(minInSyncReplicas, replicas.length)',
       },
@@ -823,7 +823,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'KIP-966: an unclean election takes the first live replica, whatever it has',
     edits: [
       {
-        file: 'broker/src/metadata/controller/replica-logs.ts',
+        file: 'broker/src/cluster/controller/replica-logs.ts',
         from: 'return inTurn.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]',
         to: 'return inTurn[0]',
       },
@@ -847,7 +847,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A reader that stops in the middle of a reply keeps everything in memory that is produced from then on',
     edits: [
       {
-        file: 'broker/src/log/tail/tail.ts',
+        file: 'storage/src/tail/tail.ts',
         from: 'if (first === undefined || first.writtenBytes < first.usedBytes) return false',
         to: 'if (first === undefined || first.leases > 0 || first.writtenBytes < first.usedBytes) return false',
       },
@@ -865,7 +865,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'When a lock of a share group ends, others end with it: two consumers work on a record',
     edits: [
       {
-        file: 'broker/src/share/in-flight-records.ts',
+        file: 'broker/src/share-partition/in-flight-records.ts',
         from: '({ lockEndMs }) => lockEndMs <= nowMs, rules)',
         to: '({ lockEndMs }) => lockEndMs <= nowMs + 2_000, rules)',
       },
@@ -877,7 +877,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'The consumer of a share group is told that a record is finished before that is stored, and the next leader delivers it again',
     edits: [
       {
-        file: 'broker/src/share/share-partition.ts',
+        file: 'broker/src/share-partition/share-partition.ts',
         from: '    this.#answers.push(resolve)\n',
         to: '    resolve(null)\n',
       },
@@ -934,7 +934,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'The copy of a diskless segment begins behind its first batch',
     edits: [
       {
-        file: 'broker/src/log/diskless/merged-segment.ts',
+        file: 'storage/src/diskless/merged-segment.ts',
         from: 'if (batchLastOffset(buffer, at) < startOffset) return true',
         to: 'if (batchLastOffset(buffer, at) <= startOffset) return true',
       },
@@ -946,7 +946,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replica deletes what local.retention.bytes does not keep, and does not ask whether the object store has it',
     edits: [
       {
-        file: 'broker/src/partition/upkeep/log-retention.ts',
+        file: 'broker/src/partition/maintenance/log-retention.ts',
         from: 'endOffset: Math.min(endOffset, keptFrom)',
         to: 'endOffset',
       },

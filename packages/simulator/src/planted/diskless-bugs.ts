@@ -49,8 +49,8 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     focus: 'tiered',
     what: 'A merge reads all its objects one by one within the timeout of its upload, so that every retry times out',
     edits: [
-      { file: 'broker/src/log/diskless/merge-prefetch.ts', from: 'if (isCached(run)) continue', to: 'continue' },
-      { file: 'broker/src/log/diskless/parallel-reads.ts', from: 'IN_FLIGHT_MAX = 16', to: 'IN_FLIGHT_MAX = 1' },
+      { file: 'storage/src/diskless/merge-prefetch.ts', from: 'if (isCached(run)) continue', to: 'continue' },
+      { file: 'storage/src/diskless/parallel-reads.ts', from: 'IN_FLIGHT_MAX = 16', to: 'IN_FLIGHT_MAX = 1' },
     ],
   },
 ]

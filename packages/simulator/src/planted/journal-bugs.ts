@@ -1,10 +1,10 @@
 /** Planted bugs of the journal and of log recovery. See bugs.ts. */
 import type { PlantedBug } from './plant.ts'
 
-const JOURNAL = 'broker/src/log/journal/journal.ts'
-const LOG_WRITER = 'broker/src/log/log-writer.ts'
-const MODEL = 'packages/broker/src/log/journal/model.test.ts'
-const LOAD = 'packages/broker/src/log/journal/load.test.ts'
+const JOURNAL = 'storage/src/journal/journal.ts'
+const LOG_WRITER = 'storage/src/log-writer.ts'
+const MODEL = 'packages/storage/src/journal/model.test.ts'
+const LOAD = 'packages/storage/src/journal/load.test.ts'
 
 export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
@@ -13,7 +13,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     what: 'A journal file that cannot be read is taken for empty, and removed',
     edits: [
       {
-        file: 'broker/src/log/journal/journal-reading.ts',
+        file: 'storage/src/journal/journal-reading.ts',
         from: 'await file.read(buffer, position))',
         to: 'await file.read(buffer, position).catch(() => 0))',
       },
@@ -62,7 +62,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     what: 'A log uses the journal only if the tail can lend its memory, which stalled readers prevent',
     edits: [
       {
-        file: 'broker/src/log/journaled-rounds.ts',
+        file: 'storage/src/journaled-rounds.ts',
         from: '&& this.#incarnation !== null\n',
         to: `&& this.#incarnation !== null && this.#tail.startOffset < Infinity && ((lease) => (lease?.release(), lease !== null))(
           this.#tail.read({ offset: this.#tail.startOffset, maxOffset: Infinity, maxBytes: 1e9, minOneBatch: true }))\n`,
@@ -81,7 +81,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     what: 'A journal file stays for an offline log until the log is opened again, which a removed one never is',
     edits: [
       {
-        file: 'broker/src/log/journal/journal-recovery.ts',
+        file: 'storage/src/journal/journal-recovery.ts',
         from: 'if (mayRetry && this.isRead',
         to: 'if (false && this.isRead',
       },
@@ -97,7 +97,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     name: 'segment-closed-before-flush',
     focus: LOAD,
     what: 'An idle segment is closed while only the journal has its batches durably',
-    edits: [{ file: 'broker/src/log/segment/open-segments.ts', from: ' && !segment.isInJournal', to: '' }],
+    edits: [{ file: 'storage/src/segment/open-segments.ts', from: ' && !segment.isInJournal', to: '' }],
   },
   {
     name: 'files-readable-by-all',

@@ -4,7 +4,7 @@
  * edits. A process in which one of those files is loaded already cannot be planted in: import what is to be broken after.
  */
 import { registerHooks } from 'node:module'
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 /** Of packages/. */
 const ROOT = new URL('../../../', import.meta.url).href

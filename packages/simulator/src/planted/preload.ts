@@ -1,5 +1,5 @@
 /** Plants a bug in the process of a test file: `node --import ./preload.ts?bug=NAME --test FILE`. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { PLANTED_BUGS } from './bugs.ts'
 import { plant } from './plant.ts'
 

@@ -20,7 +20,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'Finished records after a delayed one count as in flight, so the partition stalls',
     edits: [
       {
-        file: 'broker/src/share/in-flight-records.ts',
+        file: 'broker/src/share-partition/in-flight-records.ts',
         from: 'return this.#totals.inFlight < recordsInFlightMax',
         to: 'return this.#totals.inFlight + this.#finished.count < recordsInFlightMax',
       },
@@ -32,7 +32,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'Delayed records that share a range of the index wait for the latest of them',
     edits: [
       {
-        file: 'broker/src/share/due-index.ts',
+        file: 'broker/src/share-partition/due-index.ts',
         from: 'dueMs: Math.min(before.dueMs, after.dueMs)',
         to: 'dueMs: Math.max(before.dueMs, after.dueMs)',
       },
@@ -127,7 +127,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'A record is finished although the write of its dead letter has failed',
     edits: [
       {
-        file: 'broker/src/share/dead-letter-writes.ts',
+        file: 'broker/src/share-partition/dead-letter-writes.ts',
         from: 'onEnded(stored)',
         to: 'onEnded(ranges)',
       },
@@ -139,7 +139,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'Retention deletes unfinished records without a dead letter',
     edits: [
       {
-        file: 'broker/src/share/in-flight-records.ts',
+        file: 'broker/src/share-partition/in-flight-records.ts',
         from: 'if (hasDeadLetters !== true) this.#finished.add(',
         to: 'this.#finished.add(',
       },

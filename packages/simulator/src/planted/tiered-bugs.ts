@@ -43,7 +43,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'A new leader cuts the manifest at the first epoch that compaction has hidden from it',
     edits: [
       {
-        file: 'broker/src/log/remote/remote-segments.ts',
+        file: 'storage/src/remote/remote-segments.ts',
         from: '  for (let at = segments.length - 1;',
         to: `  const isHidden = ({ epoch }) => epoch > own[0]?.epoch && !own.some((one) => one.epoch === epoch)
   const hidden = segments.flatMap((one) => one.epochs).find(isHidden)
@@ -66,7 +66,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
         to: 'if (manifest.leaderEpoch <= leaderEpoch ||',
       },
       {
-        file: 'broker/src/partition/remote/remote-storage.ts',
+        file: 'broker/src/partition/remote-storage.ts',
         from: '    this.#works.set(',
         to: '    this.#busy.delete(partition)\n    this.#works.set(',
       },

@@ -1,7 +1,7 @@
 /** The producers of a run: single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job says how its handler behaves. */
-import type { Random } from '@ottla/base/random.ts'
-import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
-import { Producer, type ProducerRecord } from '@ottla/client/producer/producer.ts'
+import type { Random } from '@ottla/base'
+import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { nameOf, type Place } from '../workloads/workload.ts'
 import type { Job } from './job-history.ts'
 import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-context.ts'

@@ -2,7 +2,7 @@
  * Checks what has become of each job at the end of a run. A handler has accepted it, or the group has archived it: after a rejection, or
  * after handlers have seen all its deliveries. An archived job has a dead letter if the group has a topic for them. Pure.
  */
-import type { DeadRange } from '@ottla/broker/share/delivery-types.ts'
+import type { DeadRange } from '@ottla/broker/testing/internals.ts'
 import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
 
 export interface DeadLetter {

@@ -1,5 +1,5 @@
 /** What the parts of a run share, and the names of its group and topics. */
-import type { Client } from '@ottla/client/client.ts'
+import type { Client } from '@ottla/client'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 import type { JobHistory } from './job-history.ts'

@@ -2,8 +2,8 @@
  * One run of a share group as a job queue. The load runs first with faults, and then without, so that lasting effects of a fault show.
  * Then the queue must drain, and the checkers compare what handlers have seen with what the cluster has stored.
  */
-import { PLAIN_RUNS_MAX } from '@ottla/broker/coordinator/share/share-partition-state.ts'
-import { listGroupOffsets } from '@ottla/client/admin.ts'
+import { PLAIN_RUNS_MAX } from '@ottla/broker/testing/internals.ts'
+import { listGroupOffsets } from '@ottla/client/admin'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import { clusterFaults } from '../faults/cluster-faults.ts'

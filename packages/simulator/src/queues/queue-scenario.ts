@@ -1,5 +1,5 @@
 /** The scenario `queues`: a share group as a job queue, through the client library. queue-run.ts has the course of a run. */
-import { SHARE_PROBES } from '@ottla/broker/probes/share-probes.ts'
+import { SHARE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { runQueue } from './queue-run.ts'
 

@@ -1,8 +1,7 @@
 /** Reads what the cluster has stored about the queue: the group's lag, the start of each log, and the dead letters. */
-import { Coordinator } from '@ottla/client/coordinator.ts'
+import { Coordinator } from '@ottla/client'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
-import { batchesIn } from '@ottla/protocol/records/batch.ts'
-import { recordsOf } from '@ottla/protocol/records/record.ts'
+import { batchesIn, recordsOf } from '@ottla/protocol/records'
 import { replicaLog } from '../checkers/replica-logs.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { nameOf, type Place } from '../workloads/workload.ts'

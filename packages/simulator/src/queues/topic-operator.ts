@@ -1,6 +1,6 @@
 /** What an operator does to the topics of a queue under load: creates, recreates, grows and trims them, and breaks the dead-letter topic. */
-import type { Random } from '@ottla/base/random.ts'
-import { createPartitions, createTopics, deleteRecords, deleteTopics } from '@ottla/client/admin.ts'
+import type { Random } from '@ottla/base'
+import { createPartitions, createTopics, deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { isAt } from '../workloads/workload.ts'
 import { hasOutcome } from './job-history.ts'
 import { DEAD_LETTERS, EXTRA, JOBS, pause, type QueueContext } from './queue-context.ts'

@@ -1,5 +1,5 @@
 /** The orchestrator of the workers: it keeps their number, rolls them out, scales them and kills them. It also collects their shortages. */
-import type { Random } from '@ottla/base/random.ts'
+import type { Random } from '@ottla/base'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
 import { EXTRA, pause, type QueueContext } from './queue-context.ts'
 import { initialTopics } from './queue-setup.ts'

@@ -1,9 +1,8 @@
 /** One worker process, written as docs/client.md teaches it: `forEach` with a handler, and for a graceful stop abort, wait and close. */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { ShareRecord } from '@ottla/client/consumer/share/share-record.ts'
-import { ShareConsumer } from '@ottla/client/consumer/share-consumer.ts'
+import { deferred } from '@ottla/base'
+import type { Timers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { ShareConsumer, type ShareRecord } from '@ottla/client/consumer'
 import { nameOf, type Place } from '../workloads/workload.ts'
 import { type Attempt, type Job, jobName } from './job-history.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ClusterProbes } from '../cluster-probes.ts'
 import { bareResult } from './case.ts'
 import { Coverage } from './coverage.ts'

@@ -1,6 +1,6 @@
 /** The search for new faults: reports and shrinks each failure, adds it to the list that `npm test` runs, and sums up the coverage. */
 import { appendFileSync, readFileSync } from 'node:fs'
-import { regressions } from '@ottla/base/seeds.ts'
+import { regressions } from '@ottla/base/testing/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
 import { type Case, isTestFile, kindOf, type Result, replayCommand } from './case.ts'
 import { Coverage } from './coverage.ts'

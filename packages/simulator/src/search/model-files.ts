@@ -1,11 +1,11 @@
 /** Finds the files with model and property tests: those that take their seeds from packages/base. */
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { REPOSITORY_ROOT } from '@ottla/base/seeds.ts'
+import { REPOSITORY_ROOT } from '@ottla/base/testing/seeds.ts'
 
-const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/(seeds|fast-check)\.ts'/
+const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/testing\/(seeds|fast-check)\.ts'/
 /** They test the seeds themselves, or run scenarios that the search runs directly. */
-const EXCLUDED = ['packages/base/src/seeds.test.ts', 'packages/simulator/**']
+const EXCLUDED = ['packages/base/src/testing/seeds.test.ts', 'packages/simulator/**']
 
 /** Paths in the repository. */
 export function modelFiles(): string[] {

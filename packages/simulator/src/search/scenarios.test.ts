@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { after, test } from 'node:test'
-import { regressions } from '@ottla/base/seeds.ts'
+import { regressions } from '@ottla/base/testing/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
 import { PLANTED_BUGS } from '../planted/bugs.ts'
 import { type Case, isTestFile, type Result, replayCommand } from './case.ts'
@@ -50,7 +50,7 @@ test('a case gives the same run in a new process as in one that has run other ca
 
 test('each listed seed, planted bug and known fault names a scenario or a test file that exists', () => {
   const names = SCENARIOS.map(({ name }) => name)
-  const files = [...modelFiles(), 'packages/base/src/seeds.test.ts']
+  const files = [...modelFiles(), 'packages/base/src/testing/seeds.test.ts']
   const naming = [...regressions(), ...PLANTED_BUGS, ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
   const stale = naming.filter(
     ({ focus }) => focus !== undefined && !(isTestFile(focus) ? files : names).includes(focus),

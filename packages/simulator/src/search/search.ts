@@ -1,5 +1,5 @@
 /** Hands out cases to workers until a limit is reached. Each focus gets the same CPU time, or the same number of seeds. */
-import { systemClock } from '@ottla/base/time/clock.ts'
+import { systemClock } from '@ottla/base/time'
 import { type Case, isTestFile, type Result } from './case.ts'
 import { type Coverage, MODELS } from './coverage.ts'
 import { modelFiles } from './model-files.ts'

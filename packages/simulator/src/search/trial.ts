@@ -4,8 +4,8 @@
  * Each choice has a name, and depends only on the seed and that name. So one feature can be switched off while all other choices stay
  * the same. Shrinking and the list of known faults rely on this.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
 
 export interface TrialOptions {
   readonly seed: number

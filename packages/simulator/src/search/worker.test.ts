@@ -21,7 +21,7 @@ test('a test file that throws after its first test is an anomaly', async (t) => 
 
 test('a replay reproduces a failure that names no seed', async (t) => {
   const source = `
-    import { eachSeed } from '${import.meta.resolve('@ottla/base/seeds.ts')}'
+    import { eachSeed } from '${import.meta.resolve('@ottla/base/testing/seeds.ts')}'
     test('t', () => eachSeed({ file: import.meta.url, count: 10 }, (seed) => {
       if (seed === 105) Promise.reject(new Error('unhandled'))
     }))`

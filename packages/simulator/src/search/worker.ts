@@ -3,9 +3,9 @@
  * case gets a new process.
  */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
-import { deferred } from '@ottla/base/deferred.ts'
-import { REPOSITORY_ROOT } from '@ottla/base/seeds.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
+import { deferred } from '@ottla/base'
+import { REPOSITORY_ROOT } from '@ottla/base/testing/seeds.ts'
+import { systemClock } from '@ottla/base/time'
 import { bareResult, type Case, isTestFile, type Result } from './case.ts'
 import type { Job } from './worker-main.ts'
 

@@ -1,10 +1,10 @@
 /** The bucket as an operator sees it with the store's own tools: without the faults and the latency that brokers get. */
-import { bytesSource, type ObjectStore } from '@ottla/base/objects/object-store.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { DeletedObjects } from '@ottla/broker/log/diskless/deleted-objects.ts'
-import { objectPrefix, parseObjectKey } from '@ottla/broker/log/diskless/reference.ts'
-import { type Manifest, ManifestError } from '@ottla/broker/log/remote/manifest.ts'
-import { ManifestObjects } from '@ottla/broker/log/remote/manifest-objects.ts'
+
+import { seededRandom } from '@ottla/base'
+import { bytesSource, type ObjectStore } from '@ottla/base/objects'
+import { objectPrefix, parseObjectKey } from '@ottla/storage'
+import { DeletedObjects } from '@ottla/storage/diskless'
+import { type Manifest, ManifestError, ManifestObjects } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 
 const OBJECT_BYTES_MAX = 2 ** 30

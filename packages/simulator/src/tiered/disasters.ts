@@ -2,11 +2,12 @@
  * Faults after which the parts of a cluster disagree about the past: a backup is restored against a newer bucket, the bucket or a manifest
  * is rolled back, objects are lost, a broker is replaced while its old process keeps running, and a copy of the cluster starts beside it.
  */
-import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
-import { LEASE_PREFIX } from '@ottla/broker/partition/remote/store-lease.ts'
-import { deleteRecords, deleteTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+
+import { LEASE_PREFIX } from '@ottla/broker/testing/internals.ts'
+import type { Client } from '@ottla/client'
+import { deleteRecords, deleteTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import { copyOf, restore } from '../disk-copy.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'

@@ -3,9 +3,9 @@
  * acknowledged record that was not deleted, and the bucket has exactly the objects that are needed.
  */
 
-import { MANIFEST_NAME } from '@ottla/broker/log/remote/manifest.ts'
-import type { Partition } from '@ottla/broker/partition/partition.ts'
-import type { KnobName } from '@ottla/broker/probes/probes.ts'
+import type { KnobName } from '@ottla/base/probes'
+import type { Partition } from '@ottla/broker/testing/internals.ts'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'

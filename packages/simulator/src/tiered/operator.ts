@@ -2,7 +2,8 @@
  * What an operator does to tiered and diskless topics through the admin API: creates and deletes them, changes their settings, moves
  * their replicas and deletes records. Records in the topic's history what each action may delete.
  */
-import type { Random } from '@ottla/base/random.ts'
+import type { Random } from '@ottla/base'
+import type { Client } from '@ottla/client'
 import {
   alterPartitionReassignments,
   createTopics,
@@ -10,8 +11,7 @@ import {
   deleteTopics,
   electLeaders,
   incrementalAlterConfigs,
-} from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+} from '@ottla/client/admin'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 import type { Configs, TieredPlan, TopicPlan, UntieredMode } from './tiered-plan.ts'

@@ -1,5 +1,5 @@
 /** Tiered and diskless topics under faults of brokers and of the object store, and under the actions of an operator. */
-import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
+import { REMOTE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { runTieredTrial } from './tiered-trial.ts'
 

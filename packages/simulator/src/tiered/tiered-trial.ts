@@ -1,8 +1,9 @@
 /** One run of the tiered scenario: starts the cluster, lets faults and an operator act on it, and then runs the final checks. */
-import type { LogLine } from '@ottla/base/logging/memory-logger.ts'
-import type { StateName } from '@ottla/broker/probes/probes.ts'
-import { REMOTE_PROBES } from '@ottla/broker/probes/remote-probes.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { StateName } from '@ottla/base/probes'
+import { REMOTE_PROBES } from '@ottla/base/testing/internals.ts'
+import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
+import type { Client } from '@ottla/client'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import { FaultSchedule } from '../faults/fault-schedule.ts'

@@ -2,10 +2,10 @@
  * An operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome; only
  * confirmed deletions are held against the cluster.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin'
 import type { Events } from '../checkers/events.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { holders, logOn } from '../final-checks.ts'

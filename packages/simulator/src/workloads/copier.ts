@@ -3,14 +3,14 @@
  * too. This is the loop of docs/client.md. After an error the program calls it again, whatever the error was, until it leaves, dies,
  * or its producer is fenced.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Random } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { GroupConsumer } from '@ottla/client/consumer'
+import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
-import { type LateCopyOptions, loseAnswers } from './late-copy.ts'
+import { type LateCopyOptions, loseAnswers } from './stale-request.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 
 export interface CopierOptions extends Pick<LateCopyOptions, 'network' | 'brokers'> {

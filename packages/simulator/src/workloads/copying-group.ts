@@ -2,7 +2,7 @@
  * A group that copies one topic to another in transactions, each record once, while its members come, leave and die, and are started
  * a second time while they still run: what is committed of the copies is what is committed of the originals, in the same order.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
+import { type Random, seededRandom } from '@ottla/base'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import { COPY, Copier, type CopierOptions } from './copier.ts'
 import type { Reading } from './produce-and-read.ts'

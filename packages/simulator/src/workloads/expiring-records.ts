@@ -2,10 +2,10 @@
  * Records of a topic that nobody writes to expire while the disk of their leader is full. Retention has to make room there, and the
  * log stays readable: no write to it has failed.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import { nameOf, type Place, type Workload } from './workload.ts'
 

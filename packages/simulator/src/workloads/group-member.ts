@@ -1,11 +1,11 @@
 /** One program that reads as a member of a group, on a host of its own, until it leaves or dies. */
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
+import type { Random } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { GroupConsumer } from '@ottla/client/consumer'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import type { GroupHistory } from './group-history.ts'
-import { copyWhatLeavesNow, type LateCopyOptions } from './late-copy.ts'
+import { copyWhatLeavesNow, type LateCopyOptions } from './stale-request.ts'
 import type { Place } from './workload.ts'
 
 export interface MemberOptions {

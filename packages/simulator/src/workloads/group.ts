@@ -3,11 +3,11 @@
  * some member stays, reads to the end and commits it.
  */
 
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { listGroupOffsets } from '@ottla/client/admin'
 import type { Events } from '../checkers/events.ts'
 import { checkGroup } from '../checkers/groups.ts'
 import type { ClientHosts } from '../client-hosts.ts'

@@ -3,7 +3,7 @@
  * Kafka Streams (KIP-1071), where each partition is a task. What a member has is named by a topic's id, or a part of the topology, and a
  * number.
  */
-import type { Coordinator } from '@ottla/client/coordinator.ts'
+import type { Coordinator } from '@ottla/client'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 

@@ -3,15 +3,15 @@
  * partitions up, and ask again on a new connection while the copy of a heartbeat on the old one is still on its way. Nobody reads.
  * ownership.ts says what must hold. In the end the members stay, and each partition has an owner.
  */
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { type Random, randomUuid, seededRandom } from '@ottla/base/random.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+
+import { type Random, randomUuid, seededRandom } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import { type Client, Coordinator } from '@ottla/client'
+import { errorName } from '@ottla/protocol'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import { HEARTBEAT_PROTOCOLS, type HeartbeatAnswer, type HeartbeatProtocol } from './heartbeat-protocols.ts'
-import { copyWhatLeavesNow, pause } from './late-copy.ts'
+import { copyWhatLeavesNow, pause } from './stale-request.ts'
 import type { Workload } from './workload.ts'
 
 /** From the first moment at which a session may end. */

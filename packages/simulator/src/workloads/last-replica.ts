@@ -3,11 +3,11 @@
  * by the command of an operator. The replica with the most records must lead, so that only those are lost that no live replica has.
  * Brokers stop one after another for it, so it happens when everything has healed.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { createTopics, deleteRecords, electLeaders } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { createTopics, deleteRecords, electLeaders } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { FinalLogs, Place, Workload } from './workload.ts'
 

@@ -2,10 +2,10 @@
  * An operator changes the `min.insync.replicas` of a topic while its replicas come and go. Which replicas are eligible leaders depends
  * on it, and brokers learn of a change at different times. In the end the topic has the default of the cluster again.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { type ConfigChange, incrementalAlterConfigs } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { type ConfigChange, incrementalAlterConfigs } from '@ottla/client/admin'
 import type { Events } from '../checkers/events.ts'
 import type { Workload } from './workload.ts'
 

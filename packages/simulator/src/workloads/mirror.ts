@@ -3,18 +3,17 @@
  * network, which is only cut off now and then. In the end each replica has the log of the source, byte by byte. In some runs the mirror
  * is promoted then, and takes records.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { assert, type Random, seededRandom } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 // Loaded before the run, so that the first link costs no real time in it.
-import '@ottla/broker/link/links.ts'
-import type { Partition } from '@ottla/broker/partition/partition.ts'
-import { StillWorld } from '@ottla/broker/testing/still-world.ts'
-import { createTopics, incrementalAlterConfigs } from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { batchLastOffset, batchSize } from '@ottla/protocol/records/batch.ts'
+import '@ottla/broker/testing/internals.ts'
+import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import type { Partition } from '@ottla/broker/testing/internals.ts'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, incrementalAlterConfigs } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { batchLastOffset, batchSize } from '@ottla/protocol/records'
 import type { Events } from '../checkers/events.ts'
 import { nameOf, type Place, type Workload } from './workload.ts'
 

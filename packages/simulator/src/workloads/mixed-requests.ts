@@ -4,19 +4,19 @@
  *
  * End offsets are compared within a leader epoch, because the high watermark of a new leader may be lower at first.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { BrokerConnection } from '@ottla/client/connection.ts'
-import type { Lane } from '@ottla/client/connections.ts'
+import type { Random } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import type { BrokerConnection } from '@ottla/client/connection'
+import type { Lane } from '@ottla/client/testing/internals.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 import type { Trial } from '../search/trial.ts'
-import { pause } from './late-copy.ts'
+import { pause } from './stale-request.ts'
 import { nameOf, type Place, type Workload } from './workload.ts'
 
 export interface MixedRequestsOptions {

@@ -7,11 +7,11 @@
  * did not jump, and the reader knew that it leads: a leader that was replaced may serve on. In the end each replica has to give the
  * same map.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import type { Events } from '../checkers/events.ts'
 import { checkNewest, checkReplica, DELETED, type NewestReading, type Write } from '../checkers/newest-values.ts'

@@ -3,15 +3,15 @@
  * that it has no reason to take for the coordinator. A response without an error must have at least the offset that was confirmed before
  * its request was sent. In half of the runs the writer commits only once at each new coordinator, as soon as that is elected.
  */
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { alterGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { alterGroupOffsets } from '@ottla/client/admin'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { Trial } from '../search/trial.ts'
 import { SETTINGS } from '../topics.ts'
-import { pause } from './late-copy.ts'
+import { pause } from './stale-request.ts'
 import type { Place, Workload } from './workload.ts'
 
 export interface OffsetRegisterOptions {

@@ -2,13 +2,13 @@
  * Sends batches to a partition without waiting for the answers to earlier ones, and never sends one again. A broker handles the requests of a
  * connection one after the other, so those that it stores have rising offsets. Ottla's own producer does not rely on that; others do.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { BrokerConnection } from '@ottla/client/connection.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import type { BrokerConnection } from '@ottla/client/connection'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { pause } from './late-copy.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
+import { pause } from './stale-request.ts'
 import { nameOf, type Place, type Workload } from './workload.ts'
 
 export interface PipelineOptions {

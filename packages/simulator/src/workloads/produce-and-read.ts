@@ -3,15 +3,13 @@
  * what they were told, for the checkers.
  */
 
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import type { Isolation } from '@ottla/client/offsets.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import type { ProducerOptions } from '@ottla/client/producer/producer-options.ts'
-import type { Codec } from '@ottla/protocol/records/compression.ts'
+import type { Random } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
+import type { Client, Isolation } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer, type ProducerOptions } from '@ottla/client/producer'
+import type { Codec } from '@ottla/protocol/records'
 import { isAt, nameOf, OWN_HEADER, type Place, type Seen, seenOf } from './workload.ts'
 
 /** One record that a producer was given; `offset` once it is acknowledged. */

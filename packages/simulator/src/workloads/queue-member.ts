@@ -3,21 +3,18 @@
  * or says nothing and lets the lock end.
  */
 
-import { type Random, randomUuid } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { DELIVER_AT_HEADER } from '@ottla/broker/share/due-times.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
+import { type Random, randomUuid } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
+import { type Client, Coordinator } from '@ottla/client'
+import { errorName, type ResponseOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { batchesIn } from '@ottla/protocol/records/batch.ts'
-import { recordsOf } from '@ottla/protocol/records/record.ts'
+import { batchesIn, recordsOf } from '@ottla/protocol/records'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
-import { pause } from './late-copy.ts'
 import type { Delivery, QueueHistory, QueueSession, Said } from './queue-history.ts'
+import { pause } from './stale-request.ts'
 import type { Place } from './workload.ts'
 
 export interface QueueMemberOptions {

@@ -2,12 +2,10 @@
  * A share group that works on the records of a topic as on a queue: consumers come, leave, die, give records back and let them go. In the
  * end every record is finished or given up, and the group's stored start has reached the end. queue-history.ts says what else must hold.
  */
-import { seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { incrementalAlterConfigs } from '@ottla/client/admin/configs.ts'
-import { listShareOffsets } from '@ottla/client/admin/share-group-offsets.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
+import { seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { type Client, Coordinator } from '@ottla/client'
+import { incrementalAlterConfigs, listShareOffsets } from '@ottla/client/admin'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import { QueueHistory } from './queue-history.ts'

@@ -3,11 +3,11 @@
  * Producers must be served before the new replica has copied anything. That can only be told without other faults, so it happens
  * when everything has healed.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { alterPartitionReassignments, createTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { Workload } from './workload.ts'
 

@@ -2,9 +2,10 @@
  * An operator moves replicas and leaders, also those of internal topics. The fault schedule decides when, so a move can begin right after
  * an internal event. Every move must complete.
  */
-import { isReassigned, type PartitionImage } from '@ottla/broker/metadata/image/metadata-image.ts'
-import { alterPartitionReassignments, electLeaders } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import type { Client } from '@ottla/client'
+import { alterPartitionReassignments, electLeaders } from '@ottla/client/admin'
+import { isReassigned, type PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'
 import { PLACES } from '../topics.ts'

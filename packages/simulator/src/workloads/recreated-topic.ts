@@ -2,12 +2,12 @@
  * A topic that is deleted and made anew under its name, and grows, while a producer writes to whichever there is. In the
  * end there is one, which takes a record of each partition and shows it to who reads from its beginning.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { createPartitions, createTopics, deleteTopics, type Outcome } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { createPartitions, createTopics, deleteTopics, type Outcome } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { FinalLog, FinalLogs, Workload } from './workload.ts'
 

@@ -2,11 +2,11 @@
  * Readers that stop in the middle of a reply, as a client does that is suspended or has lost its network, while large records arrive.
  * The memory for the newest records of each broker must stay within its limit.
  */
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import type { Place, Workload } from './workload.ts'

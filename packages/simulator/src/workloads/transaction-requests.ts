@@ -2,17 +2,16 @@
  * The requests of one transactional producer, each as one attempt that answers with the name of its error. Protocol 2 (KIP-890)
  * raises the epoch with each transaction and leaves it to the leaders of partitions to add them; protocol 1 does neither.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Coordinator } from '@ottla/client/coordinator.ts'
+import type { Clock } from '@ottla/base/time'
+import { type Client, Coordinator } from '@ottla/client'
+import { type ErrorName, errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
+import { BatchBuilder } from '@ottla/protocol/records'
 import type { Place } from './workload.ts'
 
 export interface ProducerIdentity {

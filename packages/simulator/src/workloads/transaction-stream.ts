@@ -2,15 +2,15 @@
  * Instances of an application that run one transaction after the other through the real producer, as a stream processor does. Now and then
  * one continues under a new transactional id, so that no later transaction ends one that was left hanging.
  */
-import type { Random } from '@ottla/base/random.ts'
-import type { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Random } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import { checkTransactions } from '../checkers/transactions.ts'
 import type { Trial } from '../search/trial.ts'
-import { pause } from './late-copy.ts'
 import type { Reading } from './produce-and-read.ts'
+import { pause } from './stale-request.ts'
 import { TransactionHistory } from './transaction-history.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 import type { Place, Workload } from './workload.ts'

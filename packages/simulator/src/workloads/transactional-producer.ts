@@ -3,12 +3,13 @@
  * gives up on requests that are under way, asks again while a copy is on its way, and dies in the middle. It goes on until it
  * learns that another producer has its transactional id.
  */
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+
+import type { Random } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { Client } from '@ottla/client'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Events } from '../checkers/events.ts'
-import { copyWhatLeavesNow, pause, slowWordsTo } from './late-copy.ts'
+import { copyWhatLeavesNow, pause, slowWordsTo } from './stale-request.ts'
 import type { ToldTransaction, TransactionHistory } from './transaction-history.ts'
 import { TransactionRequests, type TransactionRequestsOptions } from './transaction-requests.ts'
 import { nameOf, type Place } from './workload.ts'

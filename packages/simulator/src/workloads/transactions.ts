@@ -3,18 +3,19 @@
  * anew. Each new life may speak the other protocol, as after an upgrade or a downgrade of the application. When everything has
  * healed, all of them end; then no transaction may stay open, and offsets are looked up.
  */
-import type { MemoryNetwork } from '@ottla/base/network/memory-network.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { listGroupOffsets } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
+
+import { seededRandom } from '@ottla/base'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { Client } from '@ottla/client'
+import { listGroupOffsets } from '@ottla/client/admin'
+import { errorName } from '@ottla/protocol'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import type { Events } from '../checkers/events.ts'
 import { checkTransactions, lastCommitted } from '../checkers/transactions.ts'
 import type { ClientHosts } from '../client-hosts.ts'
-import { pause } from './late-copy.ts'
 import type { Reading } from './produce-and-read.ts'
+import { pause } from './stale-request.ts'
 import { TransactionHistory } from './transaction-history.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 import { ProducerLife } from './transactional-producer.ts'

@@ -1,6 +1,6 @@
 /** What every kind of client work in a seed run offers, and the words in which it tells what it saw. */
 
-import type { ConsumerRecord } from '@ottla/client/consumer/fetched-batch.ts'
+import type { ConsumerRecord } from '@ottla/client/consumer'
 
 export interface Workload extends AsyncDisposable {
   /** Everything has healed: nothing new is begun, what was begun comes to its end. */

@@ -3,10 +3,10 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
+import { selfSigned, testClientTls, testServerTls } from '../../testing/certificates.ts'
+import { networkContract } from '../../testing/network-contract.ts'
 import { type Connection, type ConnectOptions, HandshakeError, type Network, NetworkError } from '../network.ts'
-import { networkContract } from '../network-contract.ts'
 import { NodeNetwork } from '../node-network.ts'
-import { selfSigned, testClientTls, testServerTls } from './certificates.fixture.ts'
 import type { ClientTls, ServerTls } from './tls-settings.ts'
 
 const server = selfSigned('server')

@@ -1,5 +1,5 @@
 /** Ottla's client in the race. */
-import { Kafka } from '@ottla/client/kafka.ts'
+import { Kafka } from '@ottla/client/kafka'
 import type { RacingClient } from './racing-client.ts'
 
 export const ottla: RacingClient = {

@@ -4,11 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { type ErrorName, errorName, type ProtocolError } from '@ottla/protocol/errors.ts'
-import { decodeVersioned, encodeVersioned } from '@ottla/protocol/versioned.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import {
+  ConsumerProtocolAssignment,
+  ConsumerProtocolSubscription,
+  decodeVersioned,
+  type ErrorName,
+  encodeVersioned,
+  errorName,
+  type ProtocolError,
+} from '@ottla/protocol'
 import { answer, step, type Ticket } from '../runtime/state-machine.ts'
 import type { JoinReply, SyncReply } from './classic/classic-replies.ts'
 import type { ConsumerHeartbeatReply } from './consumer/consumer-heartbeat.ts'

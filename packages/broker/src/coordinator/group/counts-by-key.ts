@@ -1,4 +1,4 @@
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 /** Counts how often each key occurs. Keys with a count of 0 are not kept. */
 export class Counter<K> {

@@ -1,8 +1,8 @@
 /** The requests of administrators: list, describe and delete groups. */
+
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import type { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { answer, type Step, step, type Ticket, together } from '../runtime/state-machine.ts'
 import { type DescribedGroup, describeAbsentGroup } from './classic/describe-classic-group.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { CHECK_INTERVAL_MS, GroupMachineHarness, WEEK_MS } from './group-machine-harness.ts'
+import { errorName } from '@ottla/protocol'
+import { CHECK_INTERVAL_MS, GroupMachineHarness, WEEK_MS } from './testing/group-machine-fixture.ts'
 import { imageWith } from './testing/transcript.ts'
 
 /** The next look at what is old happens right after this. */

@@ -3,7 +3,7 @@
  * slices, so that neither a turn of the event loop nor a batch grows with the number of groups. Owns the list of what
  * is left to check.
  */
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
+import type { ImageChange } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import type { AnyGroup } from './groups-by-id.ts'
 import type { GroupOffsets } from './offsets-of-groups.ts'

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
@@ -8,10 +9,8 @@ import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
+import { StillWorld } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
-import { StillWorld } from '../../testing/still-world.ts'
 
 const ROUNDS_MAX = 1000
 

@@ -2,15 +2,15 @@
  * The coordinator of groups. Handlers reach a group with `ask` and `read` of `runtime/coordinator.ts`. Owns the settings of
  * groups, and what is asked about all groups of this broker.
  */
-import { type Random, randomUuid } from '@ottla/base/random.ts'
-import { codecOf } from '@ottla/protocol/records/compression.ts'
+import { type Random, randomUuid } from '@ottla/base'
+import { codecOf } from '@ottla/protocol/records'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import type { ListedGroup } from './group.ts'
 import type { ListFilters } from './group-admin.ts'
 import { GroupMachine, type GroupProgress } from './group-machine.ts'
 import { type GroupSettings, GroupSettingsReader } from './group-settings.ts'
-import { LateCopies } from './late-copies.ts'
 import type { Initialization } from './share/share-group-context.ts'
+import { LateCopies } from './stale-requests.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
 

@@ -1,14 +1,14 @@
 /** What the coordinator of groups tells while its log takes records and commits none, as below min.insync.replicas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { StillWorld } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
-import { StillWorld } from '../../testing/still-world.ts'
 
 const MEMBER = { memberId: 'm', rebalanceTimeoutMs: 60_000, topicPartitions: [] }
 

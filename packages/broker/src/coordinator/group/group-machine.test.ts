@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { GroupMachineHarness } from './group-machine-harness.ts'
+import { errorName } from '@ottla/protocol'
 import { groupRecord } from './group-records.ts'
+import { GroupMachineHarness } from './testing/group-machine-fixture.ts'
 
 const types = (records: readonly { type: string; value: unknown }[]) =>
   records.map(({ type, value }) => `${value === null ? '-' : '+'}${type}`)

@@ -8,10 +8,10 @@
  * joins, and an empty consumer or streams group when a classic member joins. A share group is never replaced, because it has more than
  * its members.
  */
+
+import type { ImageChange } from '@ottla/metadata'
+import { errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
 import {
   answer,
   answerError,
@@ -59,7 +59,6 @@ import {
 import { Cleanup } from './group-cleanup.ts'
 import { decodeGroupRecord } from './group-records.ts'
 import { type AnyGroup, Groups } from './groups-by-id.ts'
-import { LateCopies } from './late-copies.ts'
 import { answeringErrors } from './member-checks.ts'
 import {
   type CommitCall,
@@ -78,6 +77,7 @@ import type { DescribedShareGroup } from './share/describe-share-group.ts'
 import type { ShareGroup } from './share/share-group.ts'
 import type { Initialization } from './share/share-group-context.ts'
 import type { ShareHeartbeatCall } from './share/share-heartbeat.ts'
+import { LateCopies } from './stale-requests.ts'
 import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
 import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DecodeError } from '@ottla/protocol/bytes.ts'
+import { DecodeError, encodeKey, encodeVersioned, ZERO_UUID } from '@ottla/protocol'
 import { LegacyOffsetCommitKey, LegacyOffsetCommitValue } from '@ottla/protocol/persisted/offsets-and-groups.ts'
-import { encodeKey, encodeVersioned } from '@ottla/protocol/versioned.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import { decodeGroupRecord, groupIdOf, groupRecord, groupTombstone } from './group-records.ts'
 
 const OFFSET = { offset: 7, leaderEpoch: 2, metadata: 'm', commitTimestamp: 9, topicId: ZERO_UUID }

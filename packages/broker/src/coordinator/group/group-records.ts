@@ -5,7 +5,17 @@
  *
  * `groupIdOf` tells the group of a record. What a record means is known where it is applied.
  */
-import type { DataInputOf, DataMessage, DataOf } from '@ottla/protocol/codec.ts'
+import {
+  type DataInputOf,
+  type DataMessage,
+  type DataOf,
+  decodeKey,
+  decodeVersioned,
+  encodeKey,
+  encodeVersioned,
+  keyTypeOf,
+  ZERO_UUID,
+} from '@ottla/protocol'
 import {
   ConsumerGroupCurrentMemberAssignmentKey,
   ConsumerGroupCurrentMemberAssignmentValue,
@@ -58,8 +68,6 @@ import {
   StreamsGroupTopologyKey,
   StreamsGroupTopologyValue,
 } from '@ottla/protocol/persisted/streams-groups.ts'
-import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol/versioned.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 
 /** Each type with the version in which its value is written. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { configKey, emptyImage, type MetadataImage } from '../../metadata/image/metadata-image.ts'
+import { configKey, emptyImage, type MetadataImage } from '@ottla/metadata'
 import { brokerConfig } from '../../testing/memory-broker.ts'
 import { GroupSettingsReader } from './group-settings.ts'
 

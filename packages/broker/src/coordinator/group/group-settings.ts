@@ -2,13 +2,12 @@
  * Reads the settings of a group: those of the broker, changed by those that were set on the group itself
  * (ConfigResource GROUP).
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import { dynamicConfig, hasShareGroups, hasStreamsGroups, type MetadataImage } from '@ottla/metadata'
 import { assignorName } from '../../config/assignor-names.ts'
 import { groupValue } from '../../config/resource-config.ts'
 import { GROUP_RESOURCE_KEYS } from '../../config/tables.ts'
 import type { BrokerConfig } from '../../config.ts'
-import { hasShareGroups, hasStreamsGroups } from '../../metadata/image/features.ts'
-import { dynamicConfig, type MetadataImage } from '../../metadata/image/metadata-image.ts'
 
 /** Named after Kafka's settings, in the same units. */
 export interface GroupSettings {

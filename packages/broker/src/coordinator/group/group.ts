@@ -4,8 +4,9 @@
  *
  * State that is in the log changes in `apply` alone, both in normal operation and in a replay.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
 import type { CoordinatorRecord, RecordOrigin, Step, Ticket, TimerStart } from '../runtime/state-machine.ts'
 import type { GroupRecord } from './group-records.ts'
 import type { GroupSettings } from './group-settings.ts'

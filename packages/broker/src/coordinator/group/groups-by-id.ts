@@ -2,7 +2,7 @@
  * The groups of one machine, by id. Owns which groups exist and of which kind they are. `apply` alone creates and removes
  * them. A group that a request has created is kept when its first record is applied.
  */
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
+import type { ImageChange } from '@ottla/metadata'
 import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import { ClassicGroup } from './classic/classic-group.ts'

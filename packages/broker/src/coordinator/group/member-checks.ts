@@ -1,5 +1,5 @@
 /** The checks of a member's heartbeat that consumer, share and streams groups have in common. They throw ProtocolError. */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { answerError, type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { Caller, GroupKind } from './group.ts'
 

@@ -3,7 +3,7 @@
  * look when they are applied. Later decisions of the same event see these changes. The group's state itself does not change
  * before the log has the records.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 import { type AssignmentEpochs, NO_EPOCHS } from './consumer/assignment-epochs.ts'
 

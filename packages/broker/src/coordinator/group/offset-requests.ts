@@ -1,10 +1,10 @@
 /** OffsetCommit, OffsetFetch and OffsetDelete. Checks whether the caller may do it; `offsets-of-groups.ts` does the rest. */
+
+import { type Uuid, ZERO_UUID } from '@ottla/metadata'
+import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { type Uuid, ZERO_UUID } from '../../metadata/image/metadata-image.ts'
 import {
   answer,
   answerError,
@@ -17,7 +17,6 @@ import {
   type Ticket,
 } from '../runtime/state-machine.ts'
 import type { Call, Caller, CommitCheck, CommitRequest, Group, GroupEnvironment } from './group.ts'
-import type { LateCopies } from './late-copies.ts'
 import {
   type CommitReply,
   type CommitTopics,
@@ -26,6 +25,7 @@ import {
   type GroupOffsets,
   isSubscribed,
 } from './offsets-of-groups.ts'
+import type { LateCopies } from './stale-requests.ts'
 
 export interface FetchGroupRequest {
   readonly groupId: string

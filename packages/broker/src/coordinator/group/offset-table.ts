@@ -2,8 +2,8 @@
  * Committed offsets by group, topic and partition. To save memory a topic's name is kept once for all groups, and a
  * topic's id once for all partitions of a group. Does not decide when an offset is added or removed.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Uuid } from '../../metadata/image/metadata-image.ts'
+import { assert } from '@ottla/base'
+import type { Uuid } from '@ottla/metadata'
 
 export interface CommittedOffset {
   readonly offset: number

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
-import { GroupMachineHarness } from './group-machine-harness.ts'
+import { ZERO_UUID } from '@ottla/protocol'
+import { GroupMachineHarness } from './testing/group-machine-fixture.ts'
 import { imageWith, START_MS, topicIdOf } from './testing/transcript.ts'
 
 test('a commit is one record, and what was committed is told', () => {

@@ -6,12 +6,11 @@
  * has one commit inside and one outside of a transaction, the later record in the log wins, whenever the marker
  * arrives. So a log gives the same result before and after compaction.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import { type Uuid, ZERO_UUID } from '@ottla/metadata'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { type Uuid, ZERO_UUID } from '../../metadata/image/metadata-image.ts'
 import type { CoordinatorRecord, RecordOrigin, TransactionEnd } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import type { CommitCheck, CommittedTopic, Group } from './group.ts'

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { type Asked, CoordinatorWorld, put } from '../../testing/coordinator-world.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { type Asked, CoordinatorWorld, put } from '../../testing/coordinator-fixture.ts'
 
 const SEEDS = 40
 const STEPS = 60

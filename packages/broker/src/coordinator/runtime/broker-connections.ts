@@ -4,12 +4,10 @@
  * otherwise wait for the slowest replica that another API waits for. Owns neither retries nor what is asked.
  */
 
-import type { Network } from '@ottla/base/network/network.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { BrokerConnection } from '@ottla/client/connection.ts'
-import type { AnyApi, RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
+import type { Network } from '@ottla/base/network'
+import type { Clock, Timers } from '@ottla/base/time'
+import { BrokerConnection } from '@ottla/client/connection'
+import { type AnyApi, errorCode, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { MARKER_TIMEOUT_MS } from '../../partition/partition-transactions.ts'
 
 export interface BrokerLinesOptions {

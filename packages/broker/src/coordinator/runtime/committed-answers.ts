@@ -5,10 +5,8 @@
  * again, did not lead at the time of the decision. So the answers wait for such a fetch from each replica that could be elected.
  * If they do not come, the clients look for the coordinator again.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { PerTurnQueue } from '@ottla/base/time/per-turn-queue.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { SILENT_FOLLOWER_MS } from '../../partition/leader/leader-term.ts'
+import { type Clock, PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
+import { SILENT_FOLLOWER_MS } from '../../partition/leader/leader-epoch-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { PARKED_STEPS_MAX, rejectAnswers } from './parked-answers.ts'
 import type { Answer } from './state-machine.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
-import { CoordinatorWorld, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-world.ts'
+import type { ImageChange } from '@ottla/metadata'
+import { CoordinatorWorld, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { step } from './state-machine.ts'
 
 test('images reach the machines that are loaded, each with the one before it', async () => {

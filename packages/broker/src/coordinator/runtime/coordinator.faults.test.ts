@@ -9,7 +9,7 @@ import {
   ToyMachine,
   type ToyOperation,
   textOf,
-} from '../../testing/coordinator-world.ts'
+} from '../../testing/coordinator-fixture.ts'
 import { answer, step } from './state-machine.ts'
 
 /** An operation that answers without a record. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
 import {
   COMMIT_TIMEOUT_MS,
   CoordinatorWorld,
@@ -9,7 +9,7 @@ import {
   ToyMachine,
   type ToyOperation,
   textOf,
-} from '../../testing/coordinator-world.ts'
+} from '../../testing/coordinator-fixture.ts'
 import { PARKED_STEPS_MAX } from './parked-answers.ts'
 import { answer, step } from './state-machine.ts'
 

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { CoordinatorWorld, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-world.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { CoordinatorWorld, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { answer, step } from './state-machine.ts'
 
 const SEEDS = 60

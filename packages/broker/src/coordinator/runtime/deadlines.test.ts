@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import type { Timer, Timers } from '@ottla/base/time'
 import { Deadlines } from './deadlines.ts'
 import { step, type TimerStart } from './state-machine.ts'
 

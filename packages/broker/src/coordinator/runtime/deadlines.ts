@@ -10,9 +10,8 @@
  * was read. If the real timer fires much too late, no deadline fires for another `GRACE_MS`. In this time clients can
  * come back that were paused too, or whose connections broke.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { assert } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { TimerStart } from './state-machine.ts'
 
 /** If a timer fires later than this, the process was paused and served no client. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import type { CreateTopic } from '../../metadata/commands/controller-client.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { CreateTopic } from '../../cluster/commands/controller-client.ts'
 import { oneBroker } from '../../testing/one-broker.ts'
 import { InternalTopic } from './internal-topic.ts'
 

@@ -3,14 +3,13 @@
  * is created when it is first needed; all callers that need it in the meantime share one attempt.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { MetadataImage, PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
+import { automaticTopic } from '../../cluster/controller/internal-topics.ts'
 import type { BrokerConfig } from '../../config.ts'
-import { taskFields } from '../../health/task-health.ts'
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
-import { automaticTopic } from '../../metadata/controller/internal-topics.ts'
-import type { MetadataImage, PartitionImage, TopicImage, Uuid } from '../../metadata/image/metadata-image.ts'
 import type { Partition } from '../../partition/partition.ts'
 
 export interface InternalTopicOptions {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { MetadataImage } from '@ottla/metadata'
+import type { RequestInputOf } from '@ottla/protocol'
 import type { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import type { RequestInputOf } from '@ottla/protocol/codec.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
 import { LeaderOffsets, type LeaderOffsetsOptions } from './leader-offsets.ts'
 
 test('where a log ends is asked with the leader epoch: a leader of an earlier one may have a shorter log', async () => {

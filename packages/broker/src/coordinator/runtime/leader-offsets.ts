@@ -1,7 +1,8 @@
 /** Finds where partitions begin or end, by asking their leaders. */
+
+import { type MetadataImage, NO_LEADER, type Uuid } from '@ottla/metadata'
+import { type ErrorName, errorName } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
-import { type MetadataImage, NO_LEADER, type Uuid } from '../../metadata/image/metadata-image.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { BrokerLines } from './broker-connections.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import { isLoss, mappedWriteError } from './machine-runner.ts'
 
 test('clients get Kafka’s errors when the log refuses records', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import type { ProtocolError } from '@ottla/protocol/errors.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { ProtocolError } from '@ottla/protocol'
 import { ParkedAnswers } from './parked-answers.ts'
 import { type Answer, answer } from './state-machine.ts'
 

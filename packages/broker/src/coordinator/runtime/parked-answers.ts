@@ -3,10 +3,9 @@
  * offsets and of deadlines. So the queue is sorted by both, and one timer for its first entry is enough. Committed answers go to
  * `send`.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Answer } from './state-machine.ts'
 
 /** Steps whose answers may wait on one partition. One step has at most an answer for each member of a group. */

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { batchOf, CoordinatorWorld, put, recordOf, ToyMachine, textOf } from '../../testing/coordinator-world.ts'
+import { assignOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
+import { batchOf, CoordinatorWorld, put, recordOf, ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 
 const SEGMENT_PATH = '/data/__toy_state-0/00000000000000000000.log'
 const LOAD_FAILED =

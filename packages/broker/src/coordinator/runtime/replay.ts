@@ -7,10 +7,8 @@
  * committed. If this broker was elected while it truncated its log, the load waits for the end of the truncation.
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Semaphore } from '@ottla/base/semaphore.ts'
-import type { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
+import { assert, deferred, type Semaphore } from '@ottla/base'
+import type { SlicedJobs } from '@ottla/base/time'
 import {
   batchAttributes,
   batchBaseOffset,
@@ -21,10 +19,11 @@ import {
   checkCrc,
   isControl,
   isTransactional,
+  type LogRecord,
   nextBatchAt,
-} from '@ottla/protocol/records/batch.ts'
-import { readControlRecord } from '@ottla/protocol/records/control.ts'
-import { type LogRecord, recordsOf } from '@ottla/protocol/records/record.ts'
+  readControlRecord,
+  recordsOf,
+} from '@ottla/protocol/records'
 import type { PartitionListener } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Machine } from './state-machine.ts'

@@ -1,6 +1,5 @@
 /** Builds the record batches of a machine, one at a time, in memory that it uses again. */
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import type { Codec } from '@ottla/protocol/records/compression.ts'
+import { BatchBuilder, type Codec } from '@ottla/protocol/records'
 import type { CoordinatorRecord, StepTransaction } from './state-machine.ts'
 
 /** Larger than any sensible `max.message.bytes`. The log refuses batches above the limit of its topic. */

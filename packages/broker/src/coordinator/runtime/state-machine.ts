@@ -1,5 +1,5 @@
 /**
- * The contract between a coordinator's runtime and the pure state machines that it runs (ARCHITECTURE.md). An event
+ * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). An event
  * goes into a machine, and a Step comes out. A machine uses no clock, socket, disk or timer. This file owns the types
  * and the few functions that build their values.
  *
@@ -14,8 +14,9 @@
  *
  * Offsets are offsets of the partition. A batch is committed when the high watermark has reached its `endOffset`.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
+
+import type { ImageChange } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 
 /** A record of an internal topic that has no offset yet. Key and value start with their int16 of type or version. */

@@ -3,7 +3,7 @@
  * value, or wait for the records of this key alone. Owns only these earlier values: at most one entry for each key,
  * however long nothing is committed.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 
 interface Change<Before> {
   /** The offsets behind the first and the last batch that have changed the key. */

@@ -2,9 +2,10 @@
  * The share coordinator: keeps the state of share partitions in `__share_group_state`. Brokers reach it with ShareStates
  * (share-states.ts). Owns the deletion of records that the machines do not need any more.
  */
-import { codecOf } from '@ottla/protocol/records/compression.ts'
+
+import type { WithProbes } from '@ottla/base/probes'
+import { codecOf } from '@ottla/protocol/records'
 import type { Partition } from '../../partition/partition.ts'
-import type { WithProbes } from '../../probes/probes.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import { ShareMachine } from './share-machine.ts'
 

@@ -9,10 +9,10 @@
  * The topic is not compacted. Records in front of the oldest snapshot that is needed are deleted. So that a share partition without
  * writes does not keep the records of the others, its snapshot is written again when it is old.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ImageChange } from '../../metadata/image/topic-changes.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+import { assert } from '@ottla/base'
+import type { WithProbes } from '@ottla/base/probes'
+import type { ImageChange } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import {
   answer,
   answerError,

@@ -6,14 +6,14 @@
  * If the finished records do not fit into one snapshot, each snapshot has the next slice of them. Finished records stay finished, so the
  * state is the union of one round of slices and the updates since its first one.
  */
-import { OffsetSet } from '@ottla/base/offset-set.ts'
+import { OffsetSet } from '@ottla/base'
+import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
 import {
   ShareSnapshotKey,
   ShareSnapshotValue,
   ShareUpdateKey,
   ShareUpdateValue,
 } from '@ottla/protocol/persisted/share-group-state.ts'
-import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol/versioned.ts'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 import type { StateBatch } from './state-batches.ts'
 import { NO_RECORDS, plainBatches, type StoredRecords, withBatches } from './stored-records.ts'

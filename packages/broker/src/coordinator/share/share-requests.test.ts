@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { OffsetSet } from '@ottla/base/offset-set.ts'
+import { OffsetSet } from '@ottla/base'
 import type { ShareCoordinator } from './share-coordinator.ts'
 import { NO_STATE, PLAIN_RUNS_MAX } from './share-partition-state.ts'
 import { readStates } from './share-requests.ts'

@@ -1,11 +1,11 @@
 /** Answers the requests of brokers to the share coordinator. Each share partition has its own result. */
+
+import { ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
 import type { ReadShareGroupState } from '@ottla/protocol/apis/84-read-share-group-state.ts'
 import type { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import type { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
 import type { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 import type { ShareCoordinator } from './share-coordinator.ts'
 import {
   coordinatorKey,

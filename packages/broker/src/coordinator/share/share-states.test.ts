@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { type AnyApi, type ErrorName, errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
-import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import { ShareStates, type ShareStatesOptions } from './share-states.ts'
 
 const ID = { groupId: 'g', topicId: 'A'.repeat(22), partition: 1 }

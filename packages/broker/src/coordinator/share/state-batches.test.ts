@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
+import { seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
 
 const LAST_OFFSET = 30

@@ -5,7 +5,7 @@
  * Records and replies have Kafka's form as long as that fits into one record. Only larger states, which earlier releases could not store,
  * use the tagged field with the packed set. A broker that ignores it delivers finished records again, and loses none.
  */
-import { OffsetSet } from '@ottla/base/offset-set.ts'
+import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
 
 export interface StoredRecords {

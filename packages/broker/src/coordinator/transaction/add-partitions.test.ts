@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
+import { errorName } from '@ottla/protocol'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { enlist } from './add-partitions.ts'
 

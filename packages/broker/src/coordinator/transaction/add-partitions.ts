@@ -3,8 +3,9 @@
  * checks that they are in them. A partition that this broker does not know, perhaps because its topic is new, is refused alone.
  * Kafka refuses all partitions of the transaction then, and their producer gives up.
  */
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import type { EnlistmentRequest, EnlistmentResponse } from './enlistments.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 

@@ -3,17 +3,15 @@
  * asks other coordinators. Questions to this broker itself need no connection.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import { type MetadataImage, NO_LEADER, transactionVersion } from '@ottla/metadata'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
+import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { BrokerConfig } from '../../config.ts'
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
-import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
-import { transactionVersion } from '../../metadata/image/features.ts'
-import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../probes/probes.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
 import type { BrokerLines } from '../runtime/broker-connections.ts'
 import { enlist } from './add-partitions.ts'

@@ -7,7 +7,7 @@
  * present producer id and epoch get CONCURRENT_TRANSACTIONS, as in Kafka. Only a repeated EndTxn is answered: a partition may be away
  * for long, and so long its producer would not know whether it has committed.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import {
   EPOCH_MAX,
   isComplete,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
+import { deferred } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { errorCode } from '@ottla/protocol'
 import { type EnlistmentRequest, type EnlistmentResponse, Enlistments } from './enlistments.ts'
 
 const QUESTION = { transactionalId: 'a', producerId: 9, epoch: 1, topic: 't', index: 0, verifyOnly: false }

@@ -7,10 +7,9 @@
  * If a producer's question waits already, a repeated one shares its answer. Kafka answers the earlier question with an error,
  * and the producer must retry.
  */
-import { deferred } from '@ottla/base/deferred.ts'
+import { deferred } from '@ottla/base'
+import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
 import type { ProducerIdAndEpoch } from './decisions.ts'
 
 export type EnlistmentRequest = RequestInputOf<typeof AddPartitionsToTxn>

@@ -3,8 +3,8 @@
  * takes a guard at the partition, asks the transaction's coordinator, and turns the answer into an error that the producer
  * knows.
  */
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Timers } from '@ottla/base/time'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Enlistments, Question } from './enlistments.ts'

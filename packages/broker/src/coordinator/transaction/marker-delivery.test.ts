@@ -1,14 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import {
-  emptyImage,
-  type MetadataImage,
-  type PartitionImage,
-  type TopicImage,
-} from '../../metadata/image/metadata-image.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { MarkerDelivery, type MarkersRequest } from './marker-delivery.ts'
 import type { Transaction } from './transaction.ts'
 

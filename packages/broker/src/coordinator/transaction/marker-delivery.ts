@@ -8,17 +8,13 @@
  * transaction stays prepared.
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { assert, deferred, getOrInsert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import { type MetadataImage, NO_LEADER } from '@ottla/metadata'
+import { errorName, type RequestInputOf, type ResponseInputOf } from '@ottla/protocol'
 import type { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
-import type { RequestInputOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../probes/probes.ts'
 import type { PartitionPlace } from './decisions.ts'
 import { isPrepared, type Transaction, type TransactionPartitions, type TransactionVersion } from './transaction.ts'
 

@@ -4,8 +4,8 @@
  *
  * Methods resolve when the state that the reply shows is replicated. They reject with ProtocolError.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ProducerIds } from '../../metadata/commands/producer-ids.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import type { Operation, StateRead } from '../runtime/state-machine.ts'
 import type {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
+import { seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import type { Step, Ticket } from '../runtime/state-machine.ts'
 import type { ProducerIdAndEpoch } from './decisions.ts'
 import {

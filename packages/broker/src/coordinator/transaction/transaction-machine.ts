@@ -11,9 +11,9 @@
  * next transaction has written its own record by then.
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+import { assert } from '@ottla/base'
+import type { WithProbes } from '@ottla/base/probes'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import {
   type Answer,
   answer,

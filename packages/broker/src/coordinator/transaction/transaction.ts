@@ -9,9 +9,9 @@
  * accept or skip: the producer ids before and after this one (KAFKA-20310), and the epoch before this one (KAFKA-20357).
  * Without them, a producer that repeats a request after a lost answer and a fail-over would be fenced.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
 import { TransactionLogKey, TransactionLogValue } from '@ottla/protocol/persisted/transaction-state.ts'
-import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol/versioned.ts'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 
 export const NO_PRODUCER_ID = -1

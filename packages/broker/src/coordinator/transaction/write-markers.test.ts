@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { assignOffset } from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { testBatch } from '../../log/testing.ts'
+import { errorName } from '@ottla/protocol'
+import { assignOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { type MarkingParts, markPartitions } from './write-markers.ts'
 

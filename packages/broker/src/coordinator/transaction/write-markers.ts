@@ -2,9 +2,9 @@
  * Answers WriteTxnMarkers from coordinators: writes markers into partitions that this broker leads. For a partition of
  * `__consumer_offsets` the group coordinator appends the marker, and the offsets of the transaction count from then on.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
+import { assert } from '@ottla/base'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { type GroupCoordinator, OFFSETS_TOPIC } from '../group/group-coordinator.ts'

@@ -1,6 +1,6 @@
 /** Shared by AlterConfigs and IncrementalAlterConfigs: checks each resource, then calls the controller once. */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { AlterConfig, ConfigChange, ConfigOperation } from '../../metadata/commands/controller-client.ts'
+import { ProtocolError } from '@ottla/protocol'
+import type { AlterConfig, ConfigChange, ConfigOperation } from '../../cluster/commands/controller-client.ts'
 import { duplicates, type ErrorFields, errorFields } from '../request/admin-replies.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/context.ts'

@@ -1,4 +1,7 @@
 /** The settings of a resource for DescribeConfigs and CreateTopics: value, source, synonyms. */
+
+import type { MetadataImage } from '@ottla/metadata'
+import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
 import {
   BROKER_DYNAMIC_ONLY_KEYS,
   BROKER_KEYS,
@@ -16,8 +19,6 @@ import {
   TOPIC_KEYS,
   TopicConfig,
 } from '../../config.ts'
-import { defaultReplicas } from '../../metadata/controller/default-replicas.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
 
 export interface ConfigEntry {
   readonly key: ConfigKey

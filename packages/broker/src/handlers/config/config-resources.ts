@@ -3,7 +3,7 @@
  * broker. The type broker logger (8) is known but empty: this broker has no named loggers with a level that could be
  * changed.
  */
-import { errorWithoutStack, ProtocolError } from '@ottla/protocol/errors.ts'
+import { errorWithoutStack, ProtocolError } from '@ottla/protocol'
 import type { AclOperation } from '../../security/authorizer.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { RequestContext } from '../request/context.ts'

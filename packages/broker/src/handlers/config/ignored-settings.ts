@@ -1,5 +1,5 @@
 /** Logs each setting that was accepted but has no effect in Ottla. Otherwise an operator would wait for its effect. */
-import type { Logger } from '@ottla/base/logging/logger.ts'
+import type { Logger } from '@ottla/base/logging'
 import { ignoredBecause, topicSettingIgnoredBecause } from '../../config.ts'
 
 export interface AcceptedSettings {

@@ -2,13 +2,14 @@
  * Writes one log line for each request that has changed topics, settings, rights, users, quotas, groups or the cluster. So an operator finds
  * the client that has deleted a topic. The line names settings and has no values of them, as some are secret.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { shortened } from '@ottla/base/printable.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { ACL_OPERATIONS, ACL_PERMISSIONS } from '@ottla/protocol/acls.ts'
+
+import { shortened } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
+import { ACL_OPERATIONS, ACL_PERMISSIONS } from '@ottla/protocol'
 import type { ClientIdentity } from '../request/client-identity.ts'
 import { LimitedLines } from './limited-lines.ts'
-import { fieldsOf } from './refusal-log.ts'
+import { fieldsOf } from './rejection-log.ts'
 
 /** A client may change thousands of things with one request. */
 const NAMES_MAX = 10

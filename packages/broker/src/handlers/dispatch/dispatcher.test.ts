@@ -1,22 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { deferred } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import {
+  type AnyApi,
+  decodeResponse,
+  errorCode,
+  ProtocolError,
+  type RequestInputOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
-import type { AnyApi, RequestInputOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { decodeResponse } from '@ottla/protocol/frame.ts'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { allowAll } from '../../security/authorizer.ts'
+import { fetchRequest, StillWorld } from '../../testing/broker-fixture.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
-import { fetchRequest, StillWorld } from '../../testing/still-world.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
 import type { Handled } from '../request/context.ts'
 import { late, type ServedApi } from '../request/served-api.ts'

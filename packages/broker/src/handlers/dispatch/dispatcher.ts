@@ -5,14 +5,23 @@
  * A handler that fails is answered with its API's error reply: the code of a ProtocolError, else UNKNOWN_SERVER_ERROR
  * and one line in the log.
  */
-import { Counter, Histogram } from '@ottla/base/counters.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { DecodeError, Reader, Writer } from '@ottla/protocol/bytes.ts'
-import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { encodeResponse, type RequestHeader, readRequestHeader } from '@ottla/protocol/frame.ts'
+import { Counter, Histogram } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock, Timers } from '@ottla/base/time'
+import {
+  type AnyApi,
+  DecodeError,
+  encodeResponse,
+  errorCode,
+  ProtocolError,
+  Reader,
+  type RequestHeader,
+  type RequestOf,
+  type ResponseInputOf,
+  readRequestHeader,
+  type VersionRange,
+  Writer,
+} from '@ottla/protocol'
 import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
@@ -23,7 +32,7 @@ import { ChangeLog, isChange } from './change-log.ts'
 import { DividedRequests, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
 import { LimitedLines } from './limited-lines.ts'
 import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
-import { RefusalLog, type TopicNameOf } from './refusal-log.ts'
+import { RefusalLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
 
 const API_VERSIONS_KEY = 18

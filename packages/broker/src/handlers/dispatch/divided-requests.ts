@@ -6,14 +6,17 @@
  * Requests that hold records or belong to a group's member cannot be divided. Most of them name partitions that exist, so their size
  * is limited by that of the cluster.
  */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { SlicedJobs } from '@ottla/base/time/sliced-jobs.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { elementsMax } from '@ottla/protocol/bytes.ts'
-import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
-import { isPresent } from '@ottla/protocol/types.ts'
+import { deferred } from '@ottla/base'
+import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
+import {
+  type AnyApi,
+  elementsMax,
+  errorCode,
+  isPresent,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import type { ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { ServedApi } from '../request/served-api.ts'

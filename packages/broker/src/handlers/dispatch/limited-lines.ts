@@ -1,6 +1,6 @@
 /** Writes lines that clients can cause. Beyond a limit they are counted, and the count is logged later. */
-import type { LogFields, Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { LogFields, Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
 
 /** Lines that may come at once, and how many a second may follow. */
 export const LINES_MAX = 100

@@ -6,9 +6,10 @@
  * A pair belongs here if it saves a wait for an fsync or a long poll, and if the later response has no state that its receiver could
  * take for newer than that of the earlier one. Its handler applies requests in their order, or calls `holdNext`.
  */
+
+import type { AnyApi, RequestOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
-import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
 
 export interface Pipelining<A extends AnyApi = AnyApi> {
   /** Whether the next request of this API may start while this one is unanswered. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
-import type { QuotaName } from '@ottla/protocol/quotas.ts'
+import type { AnyApi, QuotaName, RequestOf } from '@ottla/protocol'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import type { AccessRules } from '../../security/authorizer.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'

@@ -5,7 +5,7 @@
  * What a producer sends is charged when the request has arrived. Many requests of a connection may wait for the disk together, and
  * those behind the one that breaks the limit must not be among them. The rest is charged with the reply.
  */
-import type { AnyApi, RequestOf } from '@ottla/protocol/codec.ts'
+import type { AnyApi, RequestOf } from '@ottla/protocol'
 import { type ClientQuotas, type QuotaClient, userOf } from '../../quotas/client-quotas.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { ClientIdentity } from '../request/client-identity.ts'

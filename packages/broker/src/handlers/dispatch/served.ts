@@ -87,7 +87,7 @@ import { saslAuthenticate } from '../36-sasl-authenticate.ts'
 import { consumerGroupHeartbeat } from '../68-consumer-group-heartbeat.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import { type LateApi, late, type ServedApi } from '../request/served-api.ts'
-import type { LateParts } from './late-parts.ts'
+import type { LateParts } from './lazy-parts.ts'
 
 type PartsAtStart = Omit<BrokerParts, keyof LateParts> & { readonly late: LateParts }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { ZERO_UUID } from '@ottla/protocol/wire.ts'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { ZERO_UUID } from '@ottla/protocol'
 import { epochAfter, type FetchSessionRequest, FetchSessions, type SessionStart } from './fetch-sessions.ts'
 import type { FetchPartition } from './session-partitions.ts'
 

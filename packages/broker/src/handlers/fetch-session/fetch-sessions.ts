@@ -4,11 +4,10 @@
  *
  * A lost session does no harm: the client gets FETCH_SESSION_ID_NOT_FOUND and begins a new one.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Random } from '@ottla/base/random.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { SessionRoom } from '../../quotas/session-room.ts'
+import { assert, type Random } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+import type { ErrorName } from '@ottla/protocol'
+import { SessionRoom } from '../../quotas/session-capacity.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff

@@ -8,8 +8,8 @@
  * A resting partition, and one whose fetch waits, listens for one change. After that the next fetch reads it anyway. So the
  * session of a client that has gone costs each of its partitions one more call, and then nothing.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { StandingClaim } from '../../partition/leader/leader-term.ts'
+import { assert } from '@ottla/base'
+import type { StandingClaim } from '../../partition/leader/leader-epoch-state.ts'
 import type { PartitionListener } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 

@@ -1,8 +1,8 @@
 /** Fetch sessions whose partitions are quiet: nobody looks at those, and whatever happens to one is told all the same. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import type { PartitionImage } from '../../metadata/image/metadata-image.ts'
+import type { PartitionImage } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
 import { type Asked, answerOf, broker, FetchFixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 

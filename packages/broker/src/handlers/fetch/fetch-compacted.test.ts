@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  BATCH_OVERHEAD,
-  batchesIn,
-  batchRecordCount,
-  readBatchHeader,
-  writeBatchHeader,
-} from '@ottla/protocol/records/batch.ts'
-import { compacted, forgetTails, keyedBatch } from '../../log/compaction/testing.ts'
+import { BATCH_OVERHEAD, batchesIn, batchRecordCount, readBatchHeader, writeBatchHeader } from '@ottla/protocol/records'
+import { compacted, forgetTails, keyedBatch } from '@ottla/storage/testing/compaction-fixture.ts'
 import { FetchFixture as Fixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import type { BrokerRegistration, PartitionImage } from '../../metadata/image/metadata-image.ts'
+import type { BrokerRegistration, PartitionImage } from '@ottla/metadata'
+import { errorName } from '@ottla/protocol'
 import { answerOf, broker as brokerOf, FetchFixture } from '../../testing/fetch-fixture.ts'
 
 const SELECTOR = { 'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector' }

@@ -8,13 +8,18 @@
  * files is taken from the budget before it is allocated. If there is none, the operation waits for it, but only while it holds
  * none itself: otherwise operations could wait for each other.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Timer } from '@ottla/base/time/timers.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import { endOffsetOf } from '@ottla/protocol/records/batch.ts'
-import { EMPTY_LEASE, LATE_LEASE, SKIPPED_LEASE, type WhenFull } from '../../log/read-lease.ts'
-import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from '../../log/segment/open-segments.ts'
+import { assert, deferred } from '@ottla/base'
+import type { Timer } from '@ottla/base/time'
+import { errorCode } from '@ottla/protocol'
+import { endOffsetOf } from '@ottla/protocol/records'
+import {
+  EMPTY_LEASE,
+  LARGE_BLOCK_BYTES,
+  LATE_LEASE,
+  SKIPPED_LEASE,
+  SMALL_BLOCK_BYTES,
+  type WhenFull,
+} from '@ottla/storage'
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'

@@ -1,8 +1,8 @@
 /** The result of a fetch for one partition, and whether the client has to see it. Reads no records. */
+
+import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import { EMPTY_LEASE, type ReadLease, SKIPPED_LEASE } from '../../log/read-lease.ts'
+import { EMPTY_LEASE, type ReadLease, SKIPPED_LEASE } from '@ottla/storage'
 import type { Partition } from '../../partition/partition.ts'
 import type { FetchPartition, SessionPartition } from '../fetch-session/session-partitions.ts'
 import type { Draft } from '../request/context.ts'

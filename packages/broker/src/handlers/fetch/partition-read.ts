@@ -4,15 +4,15 @@
  *
  * These functions take the operation itself, so that a fetch makes no further object for each of its partitions.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records/batch.ts'
-import { EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '../../log/read-lease.ts'
-import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
+import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
+import { type AbortedTransaction, EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
-import type { DeletionBounds } from '../../partition/storage/removed-deletions.ts'
+import type { DeletionBounds } from '../../partition/storage/removed-tombstones.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'

@@ -1,5 +1,5 @@
 /** Tells clients that came to the wrong broker who leads the partition, and at which address (KIP-951). */
-import { endpointOf, type MetadataImage, partitionOf, type Uuid } from '../../metadata/image/metadata-image.ts'
+import { endpointOf, type MetadataImage, partitionOf, type Uuid } from '@ottla/metadata'
 
 export interface NodeEndpoint {
   nodeId: number

@@ -2,9 +2,9 @@
  * The partitions of OffsetCommit and OffsetDelete. Some are refused here, and the others are passed to the group's
  * coordinator. The reply has all of them, in the order of the request.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import type { MetadataImage, TopicImage, Uuid } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { RequestContext } from '../request/context.ts'
 import type { Failure } from '../request/served-api.ts'
 

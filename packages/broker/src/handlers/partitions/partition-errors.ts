@@ -1,10 +1,9 @@
 /** The errors for a partition that is not on this broker, whose disk fails, or whose records are damaged. */
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { DecompressionError } from '@ottla/protocol/records/compression.ts'
-import { RecordFormatError } from '@ottla/protocol/records/record-cursor.ts'
-import { CorruptLogError, LogOfflineError, RemoteLogError } from '../../log/log-errors.ts'
-import type { TopicImage } from '../../metadata/image/metadata-image.ts'
+import { DiskError } from '@ottla/base/disk'
+import type { TopicImage } from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
+import { DecompressionError, RecordFormatError } from '@ottla/protocol/records'
+import { CorruptLogError, LogOfflineError, RemoteLogError } from '@ottla/storage'
 import type { Partition } from '../../partition/partition.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 

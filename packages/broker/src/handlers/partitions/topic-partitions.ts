@@ -10,7 +10,7 @@ import {
   NO_CONTROLLER,
   NO_LEADER,
   type PartitionImage,
-} from '../../metadata/image/metadata-image.ts'
+} from '@ottla/metadata'
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**

@@ -1,6 +1,7 @@
 /** Finds topics by the name or id in a request. Everything behind the handlers uses ids. */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import type { MetadataImage, TopicImage } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
 import type { RequestContext } from '../request/context.ts'
 
 /** The topic, or an error if it does not exist. `byId`: the request names topics by id. */

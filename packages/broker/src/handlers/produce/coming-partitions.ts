@@ -6,8 +6,8 @@
  * Batches also wait for a new leader that compares its log with the object store. Otherwise it would reject a producer's first batch in
  * flight and accept the next one, which then overtakes it, or gets a sequence error that is fatal for librdkafka before 2.3.
  */
-import { deferred } from '@ottla/base/deferred.ts'
-import type { MetadataImage, TopicImage } from '../../metadata/image/metadata-image.ts'
+import { deferred } from '@ottla/base'
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import { resolveTopic } from '../partitions/topics.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 

@@ -2,9 +2,9 @@
  * The reply to a Produce request, with a row for each partition. A batch that was appended gets its row at once; if it fails later,
  * before it is as safe as `acks` asks for, the row gets the error.
  */
+
+import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'

@@ -2,14 +2,14 @@
  * The batches of one Produce request that may begin a transaction at their partition. They are appended once the transaction's
  * coordinator has agreed; all other batches are appended at once.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import {
   batchAttributes,
   batchBaseSequence,
   batchProducerEpoch,
   batchProducerId,
   isTransactional,
-} from '@ottla/protocol/records/batch.ts'
+} from '@ottla/protocol/records'
 import type {
   ClientProtocol,
   LeaderTransactions,

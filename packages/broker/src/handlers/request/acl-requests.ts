@@ -12,8 +12,8 @@ import {
   ANY,
   MATCH,
   nameOfCode,
-} from '@ottla/protocol/acls.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+  ProtocolError,
+} from '@ottla/protocol'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { BrokerParts } from './broker-parts.ts'
 import { ConnectionCloseError } from './connection-close.ts'

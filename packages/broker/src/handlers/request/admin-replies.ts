@@ -1,5 +1,5 @@
 /** Shapes that the replies of several admin APIs share. */
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
+import { errorCode, ProtocolError } from '@ottla/protocol'
 import { type AclOperation, operationBit, type ResourceType } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'
 

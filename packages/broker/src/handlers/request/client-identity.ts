@@ -1,7 +1,7 @@
 /** Who sends requests over one connection, and what one of its requests carries beyond its fields. */
-import { keptText } from '@ottla/base/kept-text.ts'
+import { keptText } from '@ottla/base'
+import { KnownRights } from '../../security/authorization-cache.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
-import { KnownRights } from '../../security/known-rights.ts'
 import type { RequestBytes, RequestContext } from './context.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
 

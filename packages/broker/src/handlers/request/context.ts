@@ -2,7 +2,7 @@
  * What a handler is given and what it answers: the contract between `network/connection`, `handlers/dispatch/dispatcher` and
  * each API's file. Owns only types.
  */
-import type { ByteBudget } from '@ottla/base/byte-budget.ts'
+import type { ByteBudget } from '@ottla/base'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
 

@@ -1,5 +1,5 @@
 /** What ConsumerGroupDescribe and ShareGroupDescribe have in common. */
-import { errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
+import { errorCode, ProtocolError } from '@ottla/protocol'
 import { undescribedGroup } from '../../coordinator/group/group-admin.ts'
 import { authorizedOperations } from './admin-replies.ts'
 import type { RequestContext } from './context.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { emptyImage, MetadataImage } from '../../metadata/image/metadata-image.ts'
+import type { emptyImage, MetadataImage } from '@ottla/metadata'
 import { signPrincipal, verifyPrincipal } from './forwarded-principal.ts'
 
 function imageWith(incarnation: string): Pick<MetadataImage, 'brokers'> {

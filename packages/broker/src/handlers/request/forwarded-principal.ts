@@ -7,8 +7,8 @@
  *                                              `broker` as the key. Only the metadata store has it, so nobody else can name a caller.
  */
 import { createHmac } from 'node:crypto'
-import { fieldsOf, isProof } from '../../metadata/commands/introduction.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+import type { MetadataImage } from '@ottla/metadata'
+import { fieldsOf, isProof } from '../../cluster/commands/introduction.ts'
 
 const VERSION = 1
 /** A principal may be long: the subject of a certificate. Strangers can send anything. */

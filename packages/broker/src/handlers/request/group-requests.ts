@@ -1,5 +1,5 @@
 /** Shared by the handlers of group APIs: the calling member, and the results for several groups. */
-import { type ErrorName, errorWithoutStack, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, errorWithoutStack, ProtocolError } from '@ottla/protocol'
 import type { Caller } from '../../coordinator/group/group.ts'
 import type { AclOperation } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'

@@ -2,7 +2,7 @@
  * What an API's file gives to the list of served APIs (dispatch/served.ts): its table, its handler, and its reply to a
  * request that failed as a whole.
  */
-import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol/codec.ts'
+import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol'
 import type { Handled, Handler, RequestContext } from './context.ts'
 
 /** The size of requests that produce counts, and that of replies that fetch. */

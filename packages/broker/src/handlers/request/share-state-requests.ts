@@ -1,6 +1,5 @@
 /** Shared by the requests of brokers to the share coordinator: the right that they need, and the reply when they fail as a whole. */
-import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { type AnyApi, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import { type ServedApi, serve } from './served-api.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tokenHmac } from '../../security/sasl/token-logins.ts'
+import { tokenHmac } from '../../security/sasl/scram-credential-lookup.ts'
 import { TokenHmacs } from './token-requests.ts'
 
 test('the HMAC of a token is computed once, however often tokens are looked up by it', () => {

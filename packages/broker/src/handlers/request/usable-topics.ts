@@ -2,7 +2,7 @@
  * Lets the answers to CreateTopics and CreatePartitions wait until this broker has opened the logs of the new partitions.
  * So a client can produce to a topic as soon as it has the answer.
  */
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 
 export function answerOnceOpened(client: ControllerClient, partitions: Partitions): ControllerClient {

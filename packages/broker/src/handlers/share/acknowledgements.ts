@@ -1,6 +1,6 @@
 /** The acknowledgements in a request of a share consumer, for each partition: checked, and taken by the share partition. */
-import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol/errors.ts'
-import { ACK_TYPES, type AcknowledgedBatch } from '../../share/acknowledged-batches.ts'
+import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol'
+import { ACK_TYPES, type AcknowledgedBatch } from '../../share-partition/acknowledged-batches.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/context.ts'
 

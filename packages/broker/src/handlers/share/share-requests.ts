@@ -1,6 +1,7 @@
 /** Shared by ShareFetch and ShareAcknowledge: who may ask, and who leads a partition that is not here. */
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { Draft, RequestContext } from '../request/context.ts'

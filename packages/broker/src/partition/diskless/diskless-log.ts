@@ -2,18 +2,24 @@
  * The records of one diskless partition: gives batches to the writer of shared objects, and reads what the references name. Once the leader
  * has copied the records to tiered storage, those objects may be gone, while this broker still has its references: it reads the copies then.
  */
-import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records/batch.ts'
-import type { ObjectWriter } from '../../log/diskless/object-writer.ts'
-import { formatReference, placeOf, readableBytes } from '../../log/diskless/reference.ts'
-import { ReferencedBatches } from '../../log/diskless/referenced-batches.ts'
-import type { ReadLease, ReadRequest } from '../../log/log.ts'
-import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
-import { EMPTY_LEASE, SKIPPED_LEASE } from '../../log/read-lease.ts'
-import { BlockLease } from '../../log/segment/segment-read.ts'
+import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
+import {
+  BlockLease,
+  CorruptLogError,
+  EMPTY_LEASE,
+  formatReference,
+  placeOf,
+  type ReadLease,
+  type ReadRequest,
+  RemoteLogError,
+  readableBytes,
+  SKIPPED_LEASE,
+} from '@ottla/storage'
+import { type ObjectWriter, ReferencedBatches } from '@ottla/storage/diskless'
 import type { RemoteLog } from '../remote/remote-log.ts'
 import { inTime, type RemoteParts } from '../remote/remote-parts.ts'
-import type { DisklessPartition, DisklessRecords, StoringBatch } from './diskless-records.ts'
+import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
 
 /** Some hundred references. */
 const REFERENCES_BYTES_MAX = 32 * 1024

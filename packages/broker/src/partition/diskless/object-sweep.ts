@@ -13,21 +13,21 @@
  * A follower may still have references to objects that are gone. It reads the merged segments then (diskless-log.ts).
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { isDiskless } from '../../config.ts'
-import { taskFields } from '../../health/task-health.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock } from '@ottla/base/time'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import { writerPrefix } from '@ottla/storage'
 import {
   type DeletedObjects,
+  type FoundWriter,
   type Ledger,
+  ObjectListing,
   QUARANTINED_MAX,
   type Quarantine,
-} from '../../log/diskless/deleted-objects.ts'
-import { type FoundWriter, ObjectListing } from '../../log/diskless/object-listing.ts'
-import { writerPrefix } from '../../log/diskless/reference.ts'
-import type { TimedStore } from '../../log/remote/timed-store.ts'
-import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+} from '@ottla/storage/diskless'
+import type { TimedStore } from '@ottla/storage/remote'
+import { isDiskless } from '../../config.ts'
 
 export const QUARANTINE_MS = 3 * 24 * 3_600_000
 /** In one log line. */

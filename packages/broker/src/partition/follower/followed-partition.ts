@@ -1,5 +1,5 @@
 /** What the replica fetcher needs from a partition that another broker leads: `Partition` and its `FollowerRole` have it. */
-import type { Uuid } from '../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import type { ThrottledPartition } from '../throttle/throttled-replicas.ts'
 
 export interface FollowedPartition extends ThrottledPartition {

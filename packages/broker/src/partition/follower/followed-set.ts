@@ -3,7 +3,7 @@
  * hold for each. Before a fetch it updates only the partitions that have changed since the last one. Thousands of quiet
  * partitions cost nothing.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Clock } from '@ottla/base/time'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { isFetchingThrottled } from '../throttle/throttled-replicas.ts'
 import type { FollowedPartition } from './followed-partition.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { assignOffset, sealCrc } from '@ottla/protocol/records/batch.ts'
-import { DEFAULT_LOG_SETTINGS } from '../../log/settings.ts'
-import { LogFixture, readBatches, testBatch } from '../../log/testing.ts'
-import { RemovedDeletions } from '../storage/removed-deletions.ts'
+import { assignOffset, sealCrc } from '@ottla/protocol/records'
+import { DEFAULT_LOG_SETTINGS } from '@ottla/storage'
+import { LogFixture, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { RemovedDeletions } from '../storage/removed-tombstones.ts'
 import { TruncatedRecords } from '../storage/truncated-records.ts'
 import { type FollowerHost, FollowerRole } from './follower-role.ts'
 

@@ -7,7 +7,8 @@
  * that is no longer followed does nothing.
  */
 
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import type { WithProbes } from '@ottla/base/probes'
+import { ProtocolError } from '@ottla/protocol'
 import {
   BATCH_INCOMPLETE,
   BATCH_MALFORMED,
@@ -17,10 +18,9 @@ import {
   batchSize,
   checkCrc,
   nextBatchAt,
-} from '@ottla/protocol/records/batch.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+} from '@ottla/protocol/records'
 import type { History } from '../remote/remote-records.ts'
-import type { RemovedDeletions } from '../storage/removed-deletions.ts'
+import type { RemovedDeletions } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
 import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'

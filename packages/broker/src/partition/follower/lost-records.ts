@@ -8,8 +8,8 @@
  * Records of earlier epochs that the leader lacks may have been committed. An ordinary failover does not change the recovered epoch, nor
  * does a member of the ISR or the ELR whose log is new or was closed by a clean shutdown.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Log } from '../../log/log.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Log } from '@ottla/storage'
 import type { LossReason, TruncatedRecords } from '../storage/truncated-records.ts'
 
 export interface TruncatingReplica {

@@ -4,10 +4,10 @@
  * again later. The cost of a request depends on the changes since the last one, not on the number of partitions.
  */
 
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import type { Uuid } from '@ottla/metadata'
+import type { RequestInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import type { RequestInputOf } from '@ottla/protocol/codec.ts'
-import type { Uuid } from '../../metadata/image/metadata-image.ts'
 import type { FetchPosition } from './followed-partition.ts'
 
 type FetchRequest = RequestInputOf<typeof Fetch>

@@ -3,10 +3,9 @@
  * producers that wait at one partition, and the `acks=all` batches that are not synced yet.
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import type { Log } from '../../log/log.ts'
+import { assert } from '@ottla/base'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { Log } from '@ottla/storage'
 import { OffsetWaiters } from './offset-waiters.ts'
 import type { AppendRequest } from './partition-requests.ts'
 

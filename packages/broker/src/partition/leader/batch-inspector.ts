@@ -7,14 +7,11 @@
  *
  * The leader itself inspects a batch that needs no codec: a copy for the thread would take longer than the checksum.
  */
-import type { ByteBudget } from '@ottla/base/byte-budget.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Threads } from '@ottla/base/threads/threads.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { batchAttributes, compressionOf } from '@ottla/protocol/records/batch.ts'
-import { codecOf, Scratch } from '@ottla/protocol/records/compression.ts'
+import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Threads } from '@ottla/base/threads'
+import type { Clock, Timers } from '@ottla/base/time'
+import { batchAttributes, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
 import { type AppendRules, type Inspection, inspectBatch, refuse } from './batch-validation.ts'
 import {
   asBuffer,

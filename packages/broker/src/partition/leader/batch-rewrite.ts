@@ -1,23 +1,27 @@
 /**
  * The two cases in which a leader stores a rewritten batch: the topic has another codec, or the record offsets have gaps.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import {
   BATCH_OVERHEAD,
+  BatchBuilder,
   batchAttributes,
   batchBaseSequence,
   batchMaxTimestamp,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
+  type Codec,
+  compress,
+  compressionNumber,
+  decompress,
   headerToRewrite,
   isLogAppendTime,
   isTransactional,
+  RecordCursor,
+  type RecordFault,
   writeBatchHeader,
-} from '@ottla/protocol/records/batch.ts'
-import { BatchBuilder } from '@ottla/protocol/records/batch-builder.ts'
-import { type Codec, compress, compressionNumber, decompress } from '@ottla/protocol/records/compression.ts'
-import { RecordCursor, type RecordFault } from '@ottla/protocol/records/record-cursor.ts'
+} from '@ottla/protocol/records'
 
 const COMPRESSION_BITS = 0x07
 

@@ -6,17 +6,19 @@ import {
   batchMaxTimestamp,
   batchRecordCount,
   batchSize,
+  buildEndTransactionBatch,
+  type Codec,
   checkCrc,
+  compress,
+  compressionNumber,
   compressionOf,
   isLogAppendTime,
   readBatchHeader,
+  readRecords,
   sealCrc,
   writeBatchHeader,
-} from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { type Codec, compress, compressionNumber } from '@ottla/protocol/records/compression.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
-import { batchOf, NOW_MS, type TestBatch } from '../../testing/still-world.ts'
+} from '@ottla/protocol/records'
+import { batchOf, NOW_MS, type TestBatch } from '../../testing/broker-fixture.ts'
 import { type AppendRules, type BatchVerdict, validateBatch } from './batch-validation.ts'
 import { NOTHING_UNPACKED, UnpackedBytes } from './unpacked-bytes.ts'
 

@@ -8,7 +8,7 @@
  * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch gets
  * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import {
   BATCH_OVERHEAD,
   batchAttributes,
@@ -20,25 +20,27 @@ import {
   batchProducerId,
   batchRecordCount,
   batchSize,
+  type Codec,
   checkCrc,
+  codecOf,
   compressionOf,
+  DECOMPRESSED_BYTES_MAX,
+  DecompressionError,
+  decompress,
   exactTimestamp,
+  faultText,
   hasMaxTimestamp,
   isControl,
   isLogAppendTime,
   LOG_APPEND_TIME_FLAG,
-  setMaxTimestamp,
-} from '@ottla/protocol/records/batch.ts'
-import {
-  type Codec,
-  codecOf,
-  DecompressionError,
-  decompress,
   MissingModuleError,
+  RecordCursor,
+  type RecordFault,
+  type ScanVerdict,
   type Scratch,
-} from '@ottla/protocol/records/compression.ts'
-import { DECOMPRESSED_BYTES_MAX, type ScanVerdict, scanRecords } from '@ottla/protocol/records/record.ts'
-import { faultText, RecordCursor, type RecordFault } from '@ottla/protocol/records/record-cursor.ts'
+  scanRecords,
+  setMaxTimestamp,
+} from '@ottla/protocol/records'
 import { recompressed, renumbered } from './batch-rewrite.ts'
 import type { UnpackingLimit } from './unpacked-bytes.ts'
 

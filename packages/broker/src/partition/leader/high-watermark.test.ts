@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import { LogFixture } from '../../log/testing.ts'
+import { buildEndTransactionBatch } from '@ottla/protocol/records'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { HighWatermark } from './high-watermark.ts'
 
 test('a replica from which nobody reads forgets a transaction as soon as its end is committed', async () => {

@@ -4,8 +4,8 @@
  *
  * Always: logStartOffset ≤ high watermark ≤ logEndOffset. Records are deleted only after they are committed.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Log } from '../../log/log.ts'
+import { assert } from '@ottla/base'
+import type { Log } from '@ottla/storage'
 
 export class HighWatermark {
   readonly #log: Log

@@ -2,10 +2,9 @@
  * The job that inspects batches of one Produce request in another thread, and the estimate of how long codecs take.
  * batch-inspector.ts decides which batches the job gets.
  */
-import { freeBuffer } from '@ottla/base/free-buffer.ts'
-import type { JobStep, ThreadJob } from '@ottla/base/threads/threads.ts'
-import { batchAttributes, compressionOf } from '@ottla/protocol/records/batch.ts'
-import { type Codec, codecOf, Scratch } from '@ottla/protocol/records/compression.ts'
+import { freeBuffer } from '@ottla/base'
+import type { JobStep, ThreadJob } from '@ottla/base/threads'
+import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
 import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
 import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
 

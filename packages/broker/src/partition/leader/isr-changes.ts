@@ -7,15 +7,15 @@
  * proposal that was sent more than once, the controller makes sure that no earlier copy is written later (isr-plans.ts).
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
-import type { Uuid } from '../../metadata/image/metadata-image.ts'
-import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
-import type { WithProbes } from '../../probes/probes.ts'
-import type { IsrProposal } from './leader-term.ts'
+import { assert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Timers } from '@ottla/base/time'
+import type { Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
+import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
+import type { IsrProposal } from './leader-epoch-state.ts'
 
 export interface ProposedIsr {
   readonly topicId: Uuid

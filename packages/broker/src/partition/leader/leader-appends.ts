@@ -5,17 +5,19 @@
  * `append` is check-then-act without an `await`: leadership, sequence and offset are decided in one go, the bytes reach
  * the file at the end of the turn, and one sync then serves all batches that need one.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { batchProducerEpoch, batchProducerId, batchSize } from '@ottla/protocol/records/batch.ts'
-import { buildEndTransactionBatch } from '@ottla/protocol/records/batch-builder.ts'
-import type { Scratch } from '@ottla/protocol/records/compression.ts'
-import type { Log } from '../../log/log.ts'
-import type { ProducerStates, SequenceCheck } from '../../log/producers/producer-state.ts'
-import type { WithProbes } from '../../probes/probes.ts'
-import type { DisklessRecords } from '../diskless/diskless-records.ts'
+import { assert, deferred } from '@ottla/base'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock } from '@ottla/base/time'
+import type { ErrorName } from '@ottla/protocol'
+import {
+  batchProducerEpoch,
+  batchProducerId,
+  batchSize,
+  buildEndTransactionBatch,
+  type Scratch,
+} from '@ottla/protocol/records'
+import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
+import type { DisklessRecords } from '../storage/diskless-records.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { type AppendRules, type BatchRefusal, refuse, type ValidBatch, validateBatch } from './batch-validation.ts'
 import type { AppendAnswer, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'

@@ -3,24 +3,23 @@
  * it, and proposes changes of the ISR. What is appended is up to leader-appends.ts.
  *
  * The role goes on over several leader epochs, as long as this broker leads in each of them. What the leader knows about its followers
- * is reset with each epoch (leader-term.ts).
+ * is reset with each epoch (leader-epoch-state.ts).
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { Log } from '../../log/log.ts'
-import type { PartitionImage, Uuid } from '../../metadata/image/metadata-image.ts'
-import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
-import type { WithProbes } from '../../probes/probes.ts'
-import type { CopiedRange, RemovedDeletions, ReplicaProcess } from '../storage/removed-deletions.ts'
+import { assert } from '@ottla/base'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { PartitionImage, Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { Log } from '@ottla/storage'
+import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
+import type { CopiedRange, RemovedDeletions, ReplicaProcess } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
 import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
-import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderTerm } from './leader-term.ts'
+import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderTerm } from './leader-epoch-state.ts'
 import type { AppendRequest, FollowerProgress } from './partition-requests.ts'
 
 /** What the leader of a partition needs from the cluster. */

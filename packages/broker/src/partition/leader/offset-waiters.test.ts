@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { OffsetWaiters } from './offset-waiters.ts'
 
 function fixture() {

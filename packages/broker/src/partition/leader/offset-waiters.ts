@@ -4,11 +4,9 @@
  * Offsets are asked for in rising order, so the queue is sorted and one timer, for the earliest deadline, serves all.
  * Requests of one turn that wait for the same offset and time share one promise.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert, type Deferred, deferred } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 
 interface Waiter {
   readonly offset: number

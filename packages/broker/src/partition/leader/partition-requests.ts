@@ -1,8 +1,8 @@
 /** Requests to the leader of a partition, and their results. Types only. */
 
-import type { WhenFull } from '../../log/read-lease.ts'
+import type { WhenFull } from '@ottla/storage'
 import type { BatchRefusal, Inspection } from './batch-validation.ts'
-import type { StandingClaim } from './leader-term.ts'
+import type { StandingClaim } from './leader-epoch-state.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**

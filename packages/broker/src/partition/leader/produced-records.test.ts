@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { sealCrc } from '@ottla/protocol/records/batch.ts'
-import { batchOf } from '../../testing/still-world.ts'
+import { sealCrc } from '@ottla/protocol/records'
+import { batchOf } from '../../testing/broker-fixture.ts'
 import { checkProducedRecords, startsTransactional } from './produced-records.ts'
 
 function outcome(records: Buffer, zstdAllowed = true): string {

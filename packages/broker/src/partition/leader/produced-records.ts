@@ -2,18 +2,18 @@
  * Checks the form of the records that a producer sends for one partition, after the partition is looked up: exactly one
  * complete batch of magic 2, in a codec that the request's version allows. Checks in Kafka's order.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import {
   BATCH_OVERHEAD,
   batchAttributes,
   batchMagic,
   batchSize,
+  compressionNumber,
   compressionOf,
   isTransactional,
   LOG_OVERHEAD,
   MAGIC_V2,
-} from '@ottla/protocol/records/batch.ts'
-import { compressionNumber } from '@ottla/protocol/records/compression.ts'
+} from '@ottla/protocol/records'
 
 /** Bytes up to and including the magic. Kafka does not count fewer bytes as a batch. */
 const HEADER_BYTES_TO_MAGIC = 17

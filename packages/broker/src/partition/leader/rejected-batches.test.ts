@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { batchOf } from '../../testing/still-world.ts'
+import { batchOf } from '../../testing/broker-fixture.ts'
 import { RejectedBatches, sequenceOf } from './rejected-batches.ts'
 
 const CLOCK = { monotonicMs: () => 0 }

@@ -4,10 +4,10 @@
  *
  * Only tiered partitions record rejections: their object store makes them frequent. Other partitions behave as in Kafka.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
-import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records/batch.ts'
-import type { ProducerStates } from '../../log/producers/producer-state.ts'
+import type { Clock } from '@ottla/base/time'
+import type { ErrorName } from '@ottla/protocol'
+import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records'
+import type { ProducerStates } from '@ottla/storage'
 
 /** The oldest are forgotten: their producers have retried, or have given up. */
 const PRODUCERS_MAX = 10_000

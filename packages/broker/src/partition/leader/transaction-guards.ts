@@ -10,8 +10,8 @@ import {
   batchProducerEpoch,
   batchProducerId,
   isTransactional,
-} from '@ottla/protocol/records/batch.ts'
-import type { ProducerStates } from '../../log/producers/producer-state.ts'
+} from '@ottla/protocol/records'
+import type { ProducerStates } from '@ottla/storage'
 
 export interface TransactionGuard {
   readonly producerId: number

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { MemoryObjectStore } from '@ottla/base/objects/memory-store.ts'
-import { bytesSource } from '@ottla/base/objects/object-store.ts'
-import type { TopicImage } from '../../metadata/image/metadata-image.ts'
+import { bytesSource } from '@ottla/base/objects'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import type { TopicImage } from '@ottla/metadata'
 import { DeletedTopics } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000

@@ -5,13 +5,12 @@
  * objects stay for three days, in which an operator can bring the topic back. The logs on disks stay in this case, too. These three days
  * begin anew with each controller.
  */
-import { LayeredMap } from '@ottla/base/layered-map.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { TimedStore } from '../../log/remote/timed-store.ts'
-import { foldersIn, ORIGIN_NAME } from '../../log/remote/topic-descriptor.ts'
-import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+import { LayeredMap } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock } from '@ottla/base/time'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import { foldersIn, ORIGIN_NAME, type TimedStore } from '@ottla/storage/remote'
 
 export interface DeletedTopicsOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>

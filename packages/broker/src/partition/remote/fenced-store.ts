@@ -1,8 +1,7 @@
 /** The object store of a broker. Every request that changes it passes here, and needs the lease (store-lease.ts). */
-import type { ObjectSource, ObjectStore, PutOptions } from '@ottla/base/objects/object-store.ts'
-import { objectPrefix } from '../../log/diskless/reference.ts'
-import type { RepeatedRequestsOptions } from '../../log/remote/repeated-requests.ts'
-import { TimedStore } from '../../log/remote/timed-store.ts'
+import type { ObjectSource, ObjectStore, PutOptions } from '@ottla/base/objects'
+import { objectPrefix } from '@ottla/storage'
+import { type RepeatedRequestsOptions, TimedStore } from '@ottla/storage/remote'
 import { StoreLease, type StoreLeaseOptions } from './store-lease.ts'
 
 export type FencedStoreOptions = RepeatedRequestsOptions & Omit<StoreLeaseOptions, 'store'>

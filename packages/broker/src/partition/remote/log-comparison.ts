@@ -4,7 +4,7 @@
  * The manifest has only committed records. If it has more than the log, as after a restore or an unclean election, the log continues after
  * it. Only where the log has other records at these offsets that may have been acknowledged does the log take precedence.
  */
-import { type RemoteSegment, segmentFrom, sharedEndOffset } from '../../log/remote/remote-segments.ts'
+import { type RemoteSegment, segmentFrom, sharedEndOffset } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
 import type { LogDoubt, TieredPartition } from './remote-records.ts'
 

@@ -1,8 +1,12 @@
 /** The corrections that a leader makes to the list of segments that it finds. remote-log.ts decides when, and writes the result. */
-import { hasFailed } from '@ottla/base/objects/object-store.ts'
-import type { ManifestObjects } from '../../log/remote/manifest-objects.ts'
-import { chainFrom, segmentInName } from '../../log/remote/object-names.ts'
-import { type RemoteSegment, segmentsBelow } from '../../log/remote/remote-segments.ts'
+import { hasFailed } from '@ottla/base/objects'
+import {
+  chainFrom,
+  type ManifestObjects,
+  type RemoteSegment,
+  segmentInName,
+  segmentsBelow,
+} from '@ottla/storage/remote'
 import type { NamedObject } from './quarantine.ts'
 import { placeOf } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'

@@ -4,8 +4,8 @@
  *
  * The objects stay where they are. The time is not stored, so it restarts with each leader epoch: it can only be too long.
  */
-import type { ObjectEntry } from '@ottla/base/objects/object-store.ts'
-import { parseObjectName, segmentInName } from '../../log/remote/object-names.ts'
+import type { ObjectEntry } from '@ottla/base/objects'
+import { parseObjectName, segmentInName } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 

@@ -1,10 +1,9 @@
 /** Logs the errors of one partition in the object store, at a limited rate, and translates them for readers. */
 
-import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { taskFields } from '../../health/task-health.ts'
-import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
-import { ManifestError } from '../../log/remote/manifest.ts'
-import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
+import { taskFields } from '@ottla/base/logging'
+import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { CorruptLogError, RemoteLogError } from '@ottla/storage'
+import { ManifestError, type RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 import { LeaseError } from './store-lease.ts'

@@ -2,26 +2,28 @@
  * Knows which segments of one partition are in the object store. The leader changes that (remote-writer.ts), and all replicas read them
  * (remote-reader.ts).
  *
- * What is there stands in the manifest (log/remote/manifest.ts). Each replica reads it when it needs it. It counts only if the current
+ * What is there stands in the manifest (packages/storage/src/remote/manifest.ts). Each replica reads it when it needs it. It counts only if the current
  * leader has written it, or has taken it over: what an earlier leader has copied may differ from the records of this one.
  * Each writer has a leader epoch of its own, so the manifest's epoch fences all earlier ones.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import type { Log } from '../../log/log.ts'
-import { RemoteLogError } from '../../log/log-errors.ts'
-import { type Chapter, MANIFEST_NAME, ManifestError } from '../../log/remote/manifest.ts'
-import { ManifestObjects, MissingChapterError, type StoredManifest } from '../../log/remote/manifest-objects.ts'
+import { assert, randomUuid } from '@ottla/base'
+import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { type Log, RemoteLogError } from '@ottla/storage'
 import {
+  type Chapter,
   coveredEndOffset,
   epochsBelow,
+  MANIFEST_NAME,
+  ManifestError,
+  ManifestObjects,
+  MissingChapterError,
+  producersOf,
   type RemoteSegment,
+  type StoredManifest,
   segmentFrom,
   segmentsBelow,
   segmentsFrom,
-} from '../../log/remote/remote-segments.ts'
-import { producersOf } from '../../log/remote/segment-object.ts'
+} from '@ottla/storage/remote'
 import { LogComparison } from './log-comparison.ts'
 import { ManifestRepair } from './manifest-repair.ts'
 import { type NamedObject, Quarantine } from './quarantine.ts'

@@ -1,13 +1,18 @@
 /** Reads the records of one partition from the object store, by offset and by time. remote-log.ts knows which segments have them. */
-import { hasFailed } from '@ottla/base/objects/object-store.ts'
-import type { Log, ReadLease, ReadRequest, TimestampOffset } from '../../log/log.ts'
-import { RemoteLogError } from '../../log/log-errors.ts'
-import { EMPTY_LEASE } from '../../log/read-lease.ts'
-import { type RemoteSegment, segmentFrom } from '../../log/remote/remote-segments.ts'
-import type { OpenedSegment } from '../../log/remote/segment-object.ts'
-import { readSegment } from '../../log/segment/segment-read.ts'
-import { findTimestamp, largestTimestampIn } from '../../log/segment/timestamp-lookup.ts'
-import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
+import { hasFailed } from '@ottla/base/objects'
+import {
+  type AbortedTransaction,
+  EMPTY_LEASE,
+  findTimestamp,
+  type Log,
+  largestTimestampIn,
+  type ReadLease,
+  type ReadRequest,
+  RemoteLogError,
+  readSegment,
+  type TimestampOffset,
+} from '@ottla/storage'
+import { type OpenedSegment, type RemoteSegment, segmentFrom } from '@ottla/storage/remote'
 import { nameOf, type RemoteErrors } from './remote-errors.ts'
 import { inTime, type RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'

@@ -2,12 +2,18 @@
  * What a partition needs from tiered storage (`remote.storage.enable`): the records that only an object store has. remote-log.ts
  * implements it. Types only, as most brokers have no object store and load none of that code.
  */
-import type { Log, ReadLease, ReadRequest, TimestampOffset } from '../../log/log.ts'
-import type { LogHistory } from '../../log/log-truncation.ts'
-import type { RetentionRules } from '../../log/retention.ts'
-import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
-import type { Uuid } from '../../metadata/image/metadata-image.ts'
-import type { DisklessRecords } from '../diskless/diskless-records.ts'
+
+import type { Uuid } from '@ottla/metadata'
+import type {
+  AbortedTransaction,
+  Log,
+  LogHistory,
+  ReadLease,
+  ReadRequest,
+  RetentionRules,
+  TimestampOffset,
+} from '@ottla/storage'
+import type { DisklessRecords } from '../storage/diskless-records.ts'
 
 /** The settings of a topic with `remote.storage.enable`. */
 export interface RemoteRules {

@@ -1,6 +1,6 @@
 /** The counts and sizes of one partition in the object store, for the metrics. See `RemoteFigures`. */
-import { Counter } from '@ottla/base/counters.ts'
-import type { RemoteSegment } from '../../log/remote/remote-segments.ts'
+import { Counter } from '@ottla/base'
+import type { RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteFigures, TieredPartition } from './remote-records.ts'
 
 type Counts = { readonly [Name in Exclude<keyof RemoteTraffic, 'counts'>]: number }

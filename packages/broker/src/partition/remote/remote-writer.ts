@@ -9,17 +9,28 @@
  * Only retention, DeleteRecords and disabled tiering delete a segment at once. Any other object that the manifest does not list is
  * quarantined first (quarantine.ts). Its name has the leader epoch in which it was made, so a later leader's objects are left alone.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { hasFailed, ObjectSourceError } from '@ottla/base/objects/object-store.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records/batch.ts'
-import { type MergedSegment, mergeSegment } from '../../log/diskless/merged-segment.ts'
-import { CorruptLogError, RemoteLogError } from '../../log/log-errors.ts'
-import { parseObjectName, segmentInName, segmentName } from '../../log/remote/object-names.ts'
-import { epochsBetween, type RemoteSegment, segmentsFrom } from '../../log/remote/remote-segments.ts'
-import { copySegment } from '../../log/remote/segment-object.ts'
-import { datedByClosing, decideRetention, type RetainedSegment, type RetentionRules } from '../../log/retention.ts'
-import type { Segment } from '../../log/segment/segment.ts'
+import { assert, randomUuid } from '@ottla/base'
+import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
+import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records'
+import {
+  CorruptLogError,
+  datedByClosing,
+  decideRetention,
+  RemoteLogError,
+  type RetainedSegment,
+  type RetentionRules,
+  type Segment,
+} from '@ottla/storage'
+import { type MergedSegment, mergeSegment } from '@ottla/storage/diskless'
+import {
+  copySegment,
+  epochsBetween,
+  parseObjectName,
+  type RemoteSegment,
+  segmentInName,
+  segmentName,
+  segmentsFrom,
+} from '@ottla/storage/remote'
 import { type NamedObject, offsetsOf } from './quarantine.ts'
 import type { RemoteLog } from './remote-log.ts'
 

@@ -13,13 +13,12 @@
  */
 
 import { createHash } from 'node:crypto'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects/object-store.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { taskFields } from '../../health/task-health.ts'
-import type { TimedStore } from '../../log/remote/timed-store.ts'
-import type { MetadataImage, Uuid } from '../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../probes/probes.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock } from '@ottla/base/time'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import type { TimedStore } from '@ottla/storage/remote'
 
 export const LEASE_PREFIX = 'leases/'
 const VERSION = 1

@@ -3,11 +3,15 @@
  * Owns where the partition begins. Where this broker has no object store, the first part cannot be read, but it is not lost. The log of a
  * diskless partition has references, and `diskless` the records.
  */
-import type { ReadLease, ReadRequest, TimestampOffset } from '../../log/log.ts'
-import { RemoteLogError } from '../../log/log-errors.ts'
-import type { LoadRecords } from '../../log/segment/timestamp-lookup.ts'
-import type { AbortedTransaction } from '../../log/segment/transaction-index.ts'
-import type { DisklessRecords } from '../diskless/diskless-records.ts'
+import {
+  type AbortedTransaction,
+  type LoadRecords,
+  type ReadLease,
+  type ReadRequest,
+  RemoteLogError,
+  type TimestampOffset,
+} from '@ottla/storage'
+import type { DisklessRecords } from '../storage/diskless-records.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote-records.ts'
 
 export class Tiers {

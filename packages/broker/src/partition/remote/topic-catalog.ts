@@ -1,25 +1,24 @@
 /**
- * The controller's task that keeps the descriptor of each tiered topic (log/remote/topic-descriptor.ts) equal to the metadata. It deletes
+ * The controller's task that keeps the descriptor of each tiered topic (packages/storage/src/remote/topic-descriptor.ts) equal to the metadata. It deletes
  * nothing: the descriptor of a topic that is gone is marked as removed, and is deleted with the topic's other objects.
  *
  * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite
  * its successor's descriptor.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { bytesSource, hasFailed } from '@ottla/base/objects/object-store.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { type BrokerConfig, isTieringWanted, TopicConfig } from '../../config.ts'
-import { taskFields } from '../../health/task-health.ts'
-import type { TimedStore } from '../../log/remote/timed-store.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { bytesSource, hasFailed } from '@ottla/base/objects'
+import type { Clock } from '@ottla/base/time'
+import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
 import {
   DESCRIPTOR_NAME,
   foldersIn,
   formatDescriptor,
   readDescriptor,
+  type TimedStore,
   type TopicDescriptor,
-} from '../../log/remote/topic-descriptor.ts'
-import type { MetadataImage, TopicImage, Uuid } from '../../metadata/image/metadata-image.ts'
+} from '@ottla/storage/remote'
+import { type BrokerConfig, isTieringWanted, TopicConfig } from '../../config.ts'
 
 export interface TopicCatalogOptions {
   readonly store: Pick<TimedStore, 'list' | 'get' | 'put' | 'isEnding'>

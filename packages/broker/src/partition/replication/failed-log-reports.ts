@@ -5,15 +5,14 @@
  *
  * Logs that were copied from another cluster are reported too, until their partitions have a later leader epoch than these logs.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
-import type { FailedLog } from '../../metadata/commands/partition-commands.ts'
-import { possibleLeaders } from '../../metadata/controller/partition-change.ts'
-import { type MetadataImage, partitionOf, type Uuid } from '../../metadata/image/metadata-image.ts'
-import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
+import type { Logger } from '@ottla/base/logging'
+import { pause, type Timers } from '@ottla/base/time'
+import { type MetadataImage, partitionOf, type Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
+import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
+import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
+import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { keyOf, topicAndIndexOf } from '../held-partitions.ts'
 import type { Partition } from '../partition.ts'
 import { NEVER_FAILED } from '../storage/leading-epochs.ts'

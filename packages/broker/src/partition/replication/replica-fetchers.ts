@@ -2,12 +2,12 @@
  * Assigns each partition that follows to the fetcher of its leader. There is one fetcher for each broker that leads some of them
  * (replica-fetcher.ts). The partition itself handles the fetched records.
  */
-import type { Timer } from '@ottla/base/time/timers.ts'
+import type { Timer } from '@ottla/base/time'
+import { type BrokerListener, endpointOf, type MetadataImage, NO_LEADER } from '@ottla/metadata'
+import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { BrokerConfig } from '../../config.ts'
-import { type BrokerListener, endpointOf, type MetadataImage, NO_LEADER } from '../../metadata/image/metadata-image.ts'
-import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
 import { ReplicaFetcher, type ReplicaFetcherOptions, type ReplicaFetchSettings } from '../follower/replica-fetcher.ts'
-import { SILENT_FOLLOWER_MS } from '../leader/leader-term.ts'
+import { SILENT_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
 import type { Partition } from '../partition.ts'
 
 /** Looks during one session timeout. */

@@ -2,15 +2,14 @@
  * Everything that this broker's partitions need from other brokers: fetchers for the partitions that follow, changes of in-sync
  * sets for the partitions that lead, and checks for followers that lag or have died.
  */
-import type { Network } from '@ottla/base/network/network.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import type { Network } from '@ottla/base/network'
+import type { WithProbes } from '@ottla/base/probes'
+import { pause, type Timer, type Timers } from '@ottla/base/time'
+import { isEligible, type MetadataImage } from '@ottla/metadata'
+import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
+import type { FailedLog } from '../../cluster/commands/partition-commands.ts'
+import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { BrokerConfig } from '../../config.ts'
-import type { ControllerClient } from '../../metadata/commands/controller-client.ts'
-import type { FailedLog } from '../../metadata/commands/partition-commands.ts'
-import { isEligible, type MetadataImage } from '../../metadata/image/metadata-image.ts'
-import type { BrokerSession } from '../../metadata/membership/broker-session.ts'
-import type { WithProbes } from '../../probes/probes.ts'
 import { isRefused } from '../follower/replica-fetcher.ts'
 import { IsrChanges } from '../leader/isr-changes.ts'
 import type { Partition, PartitionCluster } from '../partition.ts'

@@ -6,8 +6,7 @@
  * `min.compaction.lag.ms`. A log is due when the dirty part is more than `min.cleanable.dirty.ratio` of all, or when a dirty
  * record has waited longer than `max.compaction.lag.ms`.
  */
-import type { CompactionSources, Log } from '../../log/log.ts'
-import { datedByClosing } from '../../log/retention.ts'
+import { type CompactionSources, datedByClosing, type Log } from '@ottla/storage'
 
 /** A topic's settings of compaction. */
 export interface CompactionRules {

@@ -8,11 +8,9 @@
  * renames it to `-stray`.
  */
 
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { taskFields } from '../../health/task-health.ts'
-import type { DelayedRemovals } from '../../log/files/delayed-removals.ts'
-import type { Log } from '../../log/log.ts'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { DelayedRemovals, Log } from '@ottla/storage'
 import type { LogDirectory } from './log-directories.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'
 

@@ -2,8 +2,9 @@
  * In which leader epochs a replica may not lead, because its log has failed, was opened by an earlier process, or was copied from
  * another cluster.
  */
-import type { LeaderEpochs } from '../../log/files/leader-epochs.ts'
-import type { PartitionImage } from '../../metadata/image/metadata-image.ts'
+
+import type { PartitionImage } from '@ottla/metadata'
+import type { LeaderEpochs } from '@ottla/storage'
 
 export const NEVER_FAILED = -1
 

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import { seededRandom } from '@ottla/base/random.ts'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { LogDirectory, LogDirectoryError, type Run, stoppedEpochOf } from './log-directories.ts'
 
 const PATH = '/srv/ottla/data'

@@ -9,11 +9,11 @@
  * |                        | until the next start                                                |
  * | `.ottla_boot`          | JSON {"brokerEpoch":N,"bootId":"…"} of the last process that used   |
  * |                        | the directory; never synced, as it says nothing after a reboot      |
- * | `.ottla_generation`    | JSON {"generation":N}: see metadata/membership/data-generations.ts. |
+ * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. |
  * |                        | Replaced as a whole, durably; a missing or damaged file counts as 0 |
  * | `.ottla-probe`         | written and removed to test whether a failed directory works again  |
  * | `.ottla_logs`          | see log/log-summaries-file.ts; written and removed with the marker  |
- * | `.ottla_journal_*`     | see log/journal/journal-format.ts; none after a clean stop          |
+ * | `.ottla_journal_*`     | see packages/storage/src/journal/journal-format.ts; none after a clean stop          |
  * | `.ottla_truncated`     | see truncated-records.ts                                            |
  * | `*-offset-checkpoint`  | see log/checkpoint-file.ts                                          |
  *
@@ -21,21 +21,19 @@
  * marker proves that every log was closed completely. `.ottla_logs` is removed with the marker, and written before it.
  */
 import { dirname, resolve } from 'node:path'
-import type { BlockingDisk, DirectoryLock, Disk } from '@ottla/base/disk/disk.ts'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import { type Random, randomUuid } from '@ottla/base/random.ts'
-import type { Uuid } from '@ottla/protocol/wire.ts'
-import { LogDirectoryCheckpoints } from '../../log/files/checkpoint-file.ts'
-import { META_PROPERTIES_NAME } from '../../log/files/file-names.ts'
-import type { Journal, JournalLimits, JournalOptions } from '../../log/journal/journal.ts'
-import { journalFilesIn } from '../../log/journal/journal-files.ts'
+import { type Random, randomUuid } from '@ottla/base'
+import { type BlockingDisk, type DirectoryLock, type Disk, DiskError, SyncQueue } from '@ottla/base/disk'
+import type { Uuid } from '@ottla/protocol'
 import {
+  journalFilesIn,
   LOG_SUMMARIES_NAME,
+  LogDirectoryCheckpoints,
+  META_PROPERTIES_NAME,
   type RememberedLog,
   readLogSummaries,
   writeLogSummaries,
-} from '../../log/recovery/log-summaries-file.ts'
+} from '@ottla/storage'
+import type { Journal, JournalLimits, JournalOptions } from '@ottla/storage/journal'
 import { type MetaProperties, RESERVATION, readMetaProperties, reservedProperties } from './meta-properties.ts'
 import { TruncatedRecords } from './truncated-records.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'
@@ -233,7 +231,7 @@ export class LogDirectory {
     }
     if (!hasFiles) await unlessRejected(this.#reserve(false))
     if (!options.isOn && !hasFiles) return
-    const { Journal } = await import('../../log/journal/journal.ts')
+    const { Journal } = await import('@ottla/storage/journal')
     this.#journal = await Journal.open({
       ...options,
       otherDirectories: directories.filter((one) => one !== this).map(({ path }) => path),

@@ -1,14 +1,12 @@
 /** Versions that know no journal, and Apache Kafka, do not use a log directory that may need its journal. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { seededRandom } from '@ottla/base/random.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
-import { batchCrc } from '@ottla/protocol/records/batch.ts'
-import { testBatch } from '../../log/testing.ts'
+import { deferred, seededRandom } from '@ottla/base'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { batchCrc } from '@ottla/protocol/records'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LogDirectory } from './log-directories.ts'
 
 const OWNER = { clusterId: 'cluster', nodeId: 7 }

@@ -6,10 +6,11 @@
  * take it for the id of another node and reject the directory, with the text in their message. Otherwise they would start without the
  * records that only the journal has, and a later replay would bring back records that they have truncated.
  */
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { decodeText } from '@ottla/base/text-file-decoding.ts'
+
+import { decodeText } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import { META_PROPERTIES_NAME } from '@ottla/storage'
 import { parseProperties } from '../../config.ts'
-import { META_PROPERTIES_NAME } from '../../log/files/file-names.ts'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
 /** Written with journals whose entries have no incarnation. */

@@ -3,9 +3,9 @@
  * files may have its only records there. It waits for them offline, because records that it took meanwhile would be hidden when the
  * directory is back. It begins empty once its topic has `unclean.leader.election.enable`: then an operator prefers that to waiting.
  */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { possibleLeaders } from '../../metadata/controller/partition-change.ts'
-import { NO_LEADER, type PartitionImage } from '../../metadata/image/metadata-image.ts'
+import type { Logger } from '@ottla/base/logging'
+import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
+import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
 
 /** The number of partitions that a line of the log names. */
 const NAMED_MAX = 100

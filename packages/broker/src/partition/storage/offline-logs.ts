@@ -5,8 +5,7 @@
  * One timer serves all logs. The wait doubles with each failure of a log, and is short again once the log has worked for a
  * while. So a full disk costs little, and space that returns is soon used.
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 
 export const RETRY_MS_MIN = 500
 export const RETRY_MS_MAX = 10_000

@@ -1,6 +1,6 @@
 /** Logs the progress while a broker that was not stopped cleanly recovers its logs: one line a second. */
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import type { Logger } from '@ottla/base/logging'
+import type { Timer, Timers } from '@ottla/base/time'
 
 const INTERVAL_MS = 1000
 const GIGABYTE = 1e9

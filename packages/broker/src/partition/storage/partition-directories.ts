@@ -14,19 +14,22 @@
  * Crash rule: before a name is used again, the checkpoints on disk must have no entry for it. Otherwise a new log would
  * inherit the offsets of an old one.
  */
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { type Random, randomUuid } from '@ottla/base/random.ts'
-import type { OffsetCheckpoint } from '../../log/files/checkpoint-file.ts'
-import type { DelayedRemovals } from '../../log/files/delayed-removals.ts'
-import { DAMAGED_SUFFIX } from '../../log/files/file-names.ts'
+
+import { type Random, randomUuid } from '@ottla/base'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
 import {
+  DAMAGED_SUFFIX,
+  type DelayedRemovals,
+  isSameStamp,
+  type Log,
+  type LogSummary,
+  type OffsetCheckpoint,
   PARTITION_METADATA_NAME,
   PartitionMetadataError,
   readPartitionMetadata,
-} from '../../log/files/partition-metadata.ts'
-import type { Log } from '../../log/log.ts'
-import { isSameStamp, type LogSummary, stampOf } from '../../log/recovery/log-summary.ts'
+  stampOf,
+} from '@ottla/storage'
 import { DeletedDirectories, type GoneDirectory } from './deleted-directories.ts'
 import type { LogDirectory } from './log-directories.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'

@@ -8,11 +8,9 @@
  * Crash rule: a copy gets its name when it is durable, and the log is truncated when that name is durable. A crash may leave
  * `incomplete.tmp`, which the next attempt overwrites.
  */
-import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk/disk.ts'
-import type { SyncQueue } from '@ottla/base/disk/sync-queue.ts'
-import { endOffsetOf } from '@ottla/protocol/records/batch.ts'
-import { fileName, LOG_SUFFIX } from '../../log/files/file-names.ts'
-import type { Log } from '../../log/log.ts'
+import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
+import { endOffsetOf } from '@ottla/protocol/records'
+import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 import { unlessFailing } from './unless-failing.ts'
 
 export const TRUNCATED_NAME = '.ottla_truncated'

@@ -1,5 +1,5 @@
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { LogOfflineError } from '../../log/log-errors.ts'
+import { DiskError } from '@ottla/base/disk'
+import { LogOfflineError } from '@ottla/storage'
 
 /** The result of `act`, or null if the log is offline or the disk fails. Other errors are thrown on. */
 export function unlessFailing<T>(act: () => T): T | null {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { ReplicationQuota } from './replication-quota.ts'
 
 const SETTINGS = { bytesPerSecond: 1000, windows: 11, windowMs: 1000 }

@@ -10,8 +10,7 @@
  * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could use up the quota of the replicas
  * that catch up.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { Counter } from '@ottla/base/counters.ts'
+import { assert, Counter } from '@ottla/base'
 
 export interface QuotaSettings {
   /** Infinity: no limit. */

@@ -2,7 +2,7 @@
  * Which replicas of a topic are throttled by `leader.replication.throttled.replicas` and
  * `follower.replication.throttled.replicas`. Pure.
  */
-import type { PartitionImage } from '../../metadata/image/metadata-image.ts'
+import type { PartitionImage } from '@ottla/metadata'
 
 /** Null: no replica, the usual case. `*`: all. Otherwise the listed replicas, each as `partition:broker`. */
 export type ThrottledReplicas = '*' | ReadonlySet<string> | null

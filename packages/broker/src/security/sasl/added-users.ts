@@ -6,16 +6,16 @@
  *
  * The rules are Kafka's. In addition, a value between double quotes may have commas.
  */
-import type { Random } from '@ottla/base/random.ts'
+import type { Random } from '@ottla/base'
+import type { ScramUser } from '@ottla/metadata'
 import {
   isScram,
   SCRAM_ITERATIONS_MAX,
   SCRAM_ITERATIONS_MIN,
   type ScramMechanism,
   saltedPassword,
-} from '@ottla/protocol/sasl/scram.ts'
+} from '@ottla/protocol/sasl'
 import { ConfigError } from '../../config.ts'
-import type { ScramUser } from '../../metadata/image/metadata-image.ts'
 import { scramUser } from './scram-users.ts'
 
 const FORM = 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'

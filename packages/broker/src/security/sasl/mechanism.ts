@@ -1,4 +1,4 @@
-/** What each SASL mechanism gives to the conversation with a client, which network/sasl-login.ts leads. */
+/** What each SASL mechanism gives to the conversation with a client, which network/sasl-authenticator.ts leads. */
 
 /** Some mechanisms must be disposed. */
 export interface SaslMechanism extends Partial<Disposable> {

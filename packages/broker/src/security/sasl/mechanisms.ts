@@ -1,16 +1,15 @@
 /** The mechanisms of a listener, from Kafka's settings. */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { parseJaas } from '@ottla/base/jaas.ts'
-import type { Random } from '@ottla/base/random.ts'
-import { isScram } from '@ottla/protocol/sasl/scram.ts'
+import { parseJaas, type Random } from '@ottla/base'
+import type { MetadataImage } from '@ottla/metadata'
+import { isScram } from '@ottla/protocol/sasl'
 import { type BrokerConfig, ConfigError, items } from '../../config.ts'
-import type { MetadataImage } from '../../metadata/image/metadata-image.ts'
 import { LoginError, type SaslMechanism } from './mechanism.ts'
 import type { OauthSources } from './oauth/configured-oauth.ts'
 import { scram } from './scram.ts'
+import { TokenLogins } from './scram-credential-lookup.ts'
 import { credentialIn } from './scram-users.ts'
-import { TokenLogins } from './token-logins.ts'
 
 export interface SaslOptions extends Omit<OauthSources, 'setting' | 'handlerClass'> {
   /** The name of the listener. */

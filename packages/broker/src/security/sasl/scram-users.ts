@@ -1,6 +1,7 @@
 /** The credentials of users, as the metadata image has them. */
-import { type ScramCredential, type ScramMechanism, scramCredential } from '@ottla/protocol/sasl/scram.ts'
-import { type ScramUser, scramUserKey } from '../../metadata/image/metadata-image.ts'
+
+import { type ScramUser, scramUserKey } from '@ottla/metadata'
+import { type ScramCredential, type ScramMechanism, scramCredential } from '@ottla/protocol/sasl'
 
 export function credentialIn(
   users: ReadonlyMap<string, ScramUser>,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base/random.ts'
-import { ScramClient, type ScramMechanism, saltedPassword, scramCredential } from '@ottla/protocol/sasl/scram.ts'
+import { seededRandom } from '@ottla/base'
+import { ScramClient, type ScramMechanism, saltedPassword, scramCredential } from '@ottla/protocol/sasl'
 import { LoginError } from './mechanism.ts'
 import { scram } from './scram.ts'
 

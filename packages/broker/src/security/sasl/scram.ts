@@ -1,14 +1,8 @@
 /** The server's side of SCRAM. Credentials are looked up when a client names its user, so changes count for the next login. */
-import type { Random } from '@ottla/base/random.ts'
-import {
-  hmac,
-  isProof,
-  SCRAM_ITERATIONS_MIN,
-  type ScramCredential,
-  type ScramMechanism,
-} from '@ottla/protocol/sasl/scram.ts'
+import type { Random } from '@ottla/base'
+import { hmac, isProof, SCRAM_ITERATIONS_MIN, type ScramCredential, type ScramMechanism } from '@ottla/protocol/sasl'
 import { LoginError, type SaslExchange, type SaslMechanism, type SaslStep } from './mechanism.ts'
-import type { TokenLogin } from './token-logins.ts'
+import type { TokenLogin } from './scram-credential-lookup.ts'
 
 export interface ScramOptions {
   readonly random: Random

@@ -5,12 +5,11 @@
  * A log with an injected fault may refuse a request. Without an injected fault a refusal fails the run.
  */
 import assert from 'node:assert/strict'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import type { DiskOperation } from '@ottla/base/disk/memory-device.ts'
-import type { Random } from '@ottla/base/random.ts'
-import { batchesIn, batchLastOffset } from '@ottla/protocol/records/batch.ts'
-import type { ReadLease } from '../../log/log.ts'
-import { testBatch } from '../../log/testing.ts'
+import type { Random } from '@ottla/base'
+import { DiskError, type DiskOperation } from '@ottla/base/disk'
+import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
+import type { ReadLease } from '@ottla/storage'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { EventName } from './events.ts'

@@ -13,8 +13,8 @@ import {
   batchLastSequence,
   batchProducerEpoch,
   batchProducerId,
-} from '@ottla/protocol/records/batch.ts'
-import { readRecords } from '@ottla/protocol/records/record.ts'
+  readRecords,
+} from '@ottla/protocol/records'
 
 /** How many batches a log remembers of each producer: as many as a client may have in flight. */
 const RETRIES_MAX = 5

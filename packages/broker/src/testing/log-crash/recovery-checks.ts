@@ -3,23 +3,22 @@
  * Throws AssertionError.
  */
 import assert from 'node:assert/strict'
-import type { Disk } from '@ottla/base/disk/disk.ts'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { batchesIn, batchLastOffset, batchMaxTimestamp, batchSize } from '@ottla/protocol/records/batch.ts'
-import { readInt64 } from '@ottla/protocol/records/int64.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import { batchesIn, batchLastOffset, batchMaxTimestamp, batchSize, readInt64 } from '@ottla/protocol/records'
 import {
   DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   fileName,
   LOG_SUFFIX,
+  OFFSET_ENTRY_BYTES,
   OFFSET_INDEX_SUFFIX,
   offsetInName,
   SNAPSHOT_SUFFIX,
+  TIME_ENTRY_BYTES,
   TIME_INDEX_SUFFIX,
-} from '../../log/files/file-names.ts'
-import { MARK_NAME } from '../../log/recovery/recovery-mark.ts'
-import { OFFSET_ENTRY_BYTES } from '../../log/segment/offset-index.ts'
-import { TIME_ENTRY_BYTES } from '../../log/segment/time-index.ts'
+} from '@ottla/storage'
+import { MARK_NAME } from '@ottla/storage/testing/internals.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { LogModel, ModelRecord } from './log-model.ts'
 import type { LogProcess } from './log-process.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { eachSeed } from '@ottla/base/seeds.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { Events } from './events.ts'
 import { runSeed } from './seed-run.ts'
 

@@ -7,11 +7,10 @@
  * write, a sync or another operation fails, or the disk is full for a while.
  */
 import assert from 'node:assert/strict'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { LOG_SUFFIX } from '../../log/files/file-names.ts'
-import type { Log } from '../../log/log.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { LOG_SUFFIX, type Log } from '@ottla/storage'
+import type { Lie } from '@ottla/storage/testing/process-disk.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { Lie } from '../process-disk.ts'
 import { ACTIONS, type Action, releaseLease, type Scene } from './actions.ts'
 import { type EventName, Events } from './events.ts'
 import type { LogModel } from './log-model.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { Assignment, Assignor, AssignorMember } from './assignor.ts'
 import { ASSIGNORS, type AssignorName } from './classic-assignors.ts'
 import { decodeSubscription, encodeSubscription } from './consumer-protocol.ts'

@@ -10,13 +10,12 @@
  * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while a slow program still processes records of
  * revoked partitions. While the coordinator holds a JoinGroup, no heartbeats are needed.
  */
+
+import { DecodeError, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { DecodeError } from '@ottla/protocol/wire.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import { ASSIGNORS, type AssignorName } from './classic-assignors.ts'
 import {

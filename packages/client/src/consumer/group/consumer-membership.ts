@@ -14,11 +14,9 @@
  * only its holder can do, and joins again.
  */
 
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { randomUuid } from '@ottla/base/random.ts'
+import { getOrInsert, randomUuid } from '@ottla/base'
+import { errorName, ProtocolError, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import {
   type GroupPartition,

@@ -2,11 +2,18 @@
  * Owns the bytes that members of a classic group exchange through the coordinator, in the format of Kafka's own
  * clients: subscription, assignment, and the user data of the sticky assignor.
  */
-import { Reader, Writer } from '@ottla/protocol/bytes.ts'
-import { data } from '@ottla/protocol/codec.ts'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { array, int32, string } from '@ottla/protocol/types.ts'
-import { decodeVersioned, encodeVersioned } from '@ottla/protocol/versioned.ts'
+import {
+  array,
+  ConsumerProtocolAssignment,
+  ConsumerProtocolSubscription,
+  data,
+  decodeVersioned,
+  encodeVersioned,
+  int32,
+  Reader,
+  string,
+  Writer,
+} from '@ottla/protocol'
 import { byTopic, fromTopics, type GroupPartition } from './membership.ts'
 
 export const PROTOCOL_TYPE = 'consumer'

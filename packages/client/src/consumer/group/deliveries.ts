@@ -2,10 +2,9 @@
  * Owns what the application works on: up to one batch of each partition. A batch leaves the fetcher and gets its lease in one step, without
  * an await. What the application does not finish is delivered again.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { AsyncValue } from '@ottla/base/call-scope.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { assert } from '@ottla/base'
+import { AsyncValue } from '@ottla/base/call-scope'
+import { pause, type Timers } from '@ottla/base/time'
 import type { FetchedBatch } from '../fetched-batch.ts'
 import type { Fetcher } from '../fetcher.ts'
 import { Delivery } from './delivery.ts'

@@ -1,5 +1,5 @@
 /** Owns the records of one leased batch while the application works on them. What counts as processed is up to partition-progress.ts. */
-import { Notifier } from '@ottla/base/notifier.ts'
+import { Notifier } from '@ottla/base'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import type { Lease, PartitionProgress } from './partition-progress.ts'

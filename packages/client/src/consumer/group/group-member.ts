@@ -6,10 +6,10 @@
  * begins after it. Heartbeats continue meanwhile. If the program is too slow with a record or batch, the member leaves.
  */
 
-import { CallScope } from '@ottla/base/call-scope.ts'
-import { randomUuid } from '@ottla/base/random.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { randomUuid } from '@ottla/base'
+import { CallScope } from '@ottla/base/call-scope'
+import { pause } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 import { unlessAborted } from '../../abort.ts'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'

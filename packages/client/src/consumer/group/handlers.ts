@@ -1,5 +1,5 @@
 /** Owns the calls of the handler of one `forEach` or `forEachBatch`, for a delivery whose records are handled in order. */
-import type { Timers } from '@ottla/base/time/timers.ts'
+import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
 import type { Caller, Deliveries } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'

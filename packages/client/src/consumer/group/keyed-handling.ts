@@ -3,7 +3,7 @@
  * another. Records without a key have no order. When a handler fails, no further records are claimed; those that are claimed are handled,
  * except later ones with the same key. After an interrupt no call begins.
  */
-import { Notifier } from '@ottla/base/notifier.ts'
+import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { Delivery } from './delivery.ts'
 import type { Handler, Handlers } from './handlers.ts'

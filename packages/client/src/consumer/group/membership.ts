@@ -2,7 +2,7 @@
  * Owns the interface between a consumer and the two group protocols. A membership keeps the member in its group, and
  * says which partitions come and go. The consumer reads them. The file also has the errors that end a consumer.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import type { Coordinator } from '../../coordinator.ts'

@@ -4,7 +4,7 @@
  * member. After the member has lost its partitions they are not retried, because they would replace the commits of the
  * next members.
  */
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'

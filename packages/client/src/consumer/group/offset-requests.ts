@@ -1,11 +1,10 @@
 /**
  * Owns the requests OffsetCommit and OffsetFetch. The callers retry, and decide what an error means for the member.
  */
+
+import { type ErrorName, errorName, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName } from '@ottla/protocol/errors.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { byTopic, type GroupPartition, groupError, type MemberIdentity } from './membership.ts'
 

@@ -2,8 +2,8 @@
  * Owns one partition of a member: it connects the progress (partition-progress.ts), which decides, with the fetch position, the running
  * handlers and those who wait for them.
  */
-import { Notifier } from '@ottla/base/notifier.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { Notifier } from '@ottla/base'
+import { ZERO_UUID } from '@ottla/protocol'
 import type { Fetcher } from '../fetcher.ts'
 import { PartitionPosition } from '../partition-position.ts'
 import type { StoredOffset } from './group-offset.ts'

@@ -2,11 +2,9 @@
  * Owns which partitions a member has, and where it begins to read each one: at the group's committed offset, or as `from`
  * says. A single partition is in owned-partition.ts.
  */
-import { assert } from '@ottla/base/assert.ts'
-import { Notifier } from '@ottla/base/notifier.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { assert, Notifier } from '@ottla/base'
+import { pause } from '@ottla/base/time'
+import { type ErrorName, ProtocolError, ZERO_UUID } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { type Isolation, startOffsets } from '../../offsets.ts'

@@ -5,7 +5,7 @@
  * Records are delivered under a lease on one batch. Invariant: a lease only moves from open to interrupted to void, an interrupted one
  * delivers no further record, and a void one changes no offset. So nothing that began before a seek, pause, revocation or stop can undo it.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { GroupOffset, type StoredOffset } from './group-offset.ts'
 
 /** The offsets of a batch. */

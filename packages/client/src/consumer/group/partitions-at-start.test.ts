@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../../fake-broker.ts'
+import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../../testing/fake-broker.ts'
 import { PartitionsAtStart } from './partitions-at-start.ts'
 
 const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'

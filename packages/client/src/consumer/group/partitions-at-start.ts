@@ -2,7 +2,7 @@
  * Owns where partitions ended when a consumer joined. A consumer that reads from the end gets all records that are written from then on,
  * however long the group takes to assign their partition. For a partition that is added later, these are all of its records.
  */
-import { ZERO_UUID } from '@ottla/protocol/bytes.ts'
+import { ZERO_UUID } from '@ottla/protocol'
 import { abortOf } from '../../abort.ts'
 import { describeTopics, listTopics } from '../../admin/topics.ts'
 import type { Client } from '../../client.ts'

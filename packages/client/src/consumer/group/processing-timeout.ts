@@ -3,7 +3,7 @@
  * works on, so a handler that hangs is found while others make progress. A few checks in that time replace exact timers, so
  * that a record costs only a counter. A slow program may be found up to a quarter of the time late.
  */
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import type { Timer, Timers } from '@ottla/base/time'
 
 const LOOKS = 8
 

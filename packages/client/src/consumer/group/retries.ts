@@ -4,8 +4,8 @@
  * pause no handler has the record. So the time does not count as processing time, other partitions are processed, and the partition can be
  * revoked.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import { isLogAppendTime } from '@ottla/protocol/records/batch.ts'
+import { getOrInsert } from '@ottla/base'
+import { isLogAppendTime } from '@ottla/protocol/records'
 import { blameOf } from '../../blame.ts'
 import type { Client } from '../../client.ts'
 import type { Blame } from '../../errors.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { fakeCluster, metadataAnswer, settled } from '../../fake-broker.ts'
+import { fakeCluster, metadataAnswer, settled } from '../../testing/fake-broker.ts'
 import { SubscribedTopics } from './subscribed-topics.ts'
 
 test('the leader of a group does not assign partitions of a topic that was just deleted', async () => {

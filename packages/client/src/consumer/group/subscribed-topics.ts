@@ -2,7 +2,7 @@
  * Owns the topics that a subscription means at the moment, with their partition counts and ids: the named topics that
  * exist, or all topics whose name fits the pattern. Missing topics are looked for again.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { listTopics } from '../../admin/topics.ts'
 import type { Client } from '../../client.ts'
 import type { TopicMetadata } from '../../metadata.ts'

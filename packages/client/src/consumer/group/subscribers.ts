@@ -2,7 +2,7 @@
  * Owns the question which members subscribe to which topic. Groups with thousands of topics mostly have members with one
  * and the same list, so equal lists are stored and searched once. Pure.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
+import { getOrInsert } from '@ottla/base'
 
 interface Subscriber {
   readonly topics: readonly string[]

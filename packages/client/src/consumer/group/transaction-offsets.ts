@@ -3,7 +3,7 @@
  * call has the offset of its own partition only, and only a member that works on one partition at a time sends those of all. The offsets are
  * rejected if another member has got their partition.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
 import { UsageError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'

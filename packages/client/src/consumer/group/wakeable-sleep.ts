@@ -1,6 +1,5 @@
 /** Owns a sleep that ends after its time, or earlier when another part of the program wakes it. */
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
+import { pause, type Timers } from '@ottla/base/time'
 
 export class WakeableSleep {
   readonly #timers: Timers

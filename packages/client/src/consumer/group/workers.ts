@@ -5,7 +5,7 @@
  * At most one worker waits for records. When it gets some, it starts the next worker, up to `concurrency`. So a large
  * `concurrency` costs nothing while there is little to do.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { type Deferred, deferred } from '@ottla/base'
 import type { Deliveries } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
 

@@ -4,7 +4,7 @@
  * A broker rejects all acknowledgements of a partition if one of them is for a lost lock. Records that got their lock in the same response
  * keep or lose it together. So after a rejection each such set is retried in a request of its own, and a lost lock harms no other record.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
+import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
 
 /** Kafka's numbers. `unprocessed` is Ottla's own: a release that does not count as a delivery. */

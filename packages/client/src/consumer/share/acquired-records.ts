@@ -1,6 +1,7 @@
 /** Owns reading the records that a ShareFetch response has acquired out of its batches, which may have other records too. */
+
+import type { ResponseOf } from '@ottla/protocol'
 import type { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
 import {
   BATCH_MALFORMED,
   batchAttributes,
@@ -8,7 +9,7 @@ import {
   checkCrc,
   isControl,
   nextBatchAt,
-} from '@ottla/protocol/records/batch.ts'
+} from '@ottla/protocol/records'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import { SingleRecords } from '../fetched-batch.ts'
 import type { SharedPartition } from './share-membership.ts'

@@ -2,9 +2,9 @@
  * Owns the records that a member holds from one broker: renews their locks, notices which are lost, and decides what follows from the
  * broker's response to an acknowledgement. Nothing is sent about a record whose lock is lost.
  */
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
+import { getOrInsert } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { type Acknowledgement, Acknowledgements, type AcknowledgeType } from './acknowledgements.ts'
 import type { HeldRecord, Lock } from './held-record.ts'
 

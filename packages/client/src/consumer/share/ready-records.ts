@@ -6,9 +6,8 @@
  * The broker that responds first would always fill the free handlers, and starve the partitions of the others. So a broker whose records
  * went back gets a head start the next time that a handler is free.
  */
-import { type Deferred, deferred } from '@ottla/base/deferred.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
+import { type Deferred, deferred } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { Prefetch } from './prefetch.ts'
 import type { Delivery, ShareSession } from './share-session.ts'
 

@@ -2,10 +2,9 @@
  * Owns one member of a share group (KIP-932): the heartbeats that join, stay and leave. A member may read its partitions at once, and give
  * them up at once, because others may have the same.
  */
-import { randomUuid } from '@ottla/base/random.ts'
+import { randomUuid } from '@ottla/base'
+import { type ErrorName, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
-import type { ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'

@@ -1,5 +1,5 @@
 /** Owns a record that a share group has given to this member, and what the program says about it. */
-import type { RecordHeader } from '@ottla/protocol/records/record.ts'
+import type { RecordHeader } from '@ottla/protocol/records'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { HeldRecords } from './held-records.ts'

@@ -5,11 +5,10 @@
  * A session has an epoch, which counts the requests. After an error a new session begins. The member keeps the records that it has, unless
  * the connection was lost: then the broker gives them to others.
  */
-import { pause } from '@ottla/base/time/repeat.ts'
+import { pause } from '@ottla/base/time'
+import { type ErrorName, errorName, ProtocolError, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
-import type { RequestInputOf, ResponseOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol/errors.ts'
 import type { Client } from '../../client.ts'
 import type { Lane } from '../../connections.ts'
 import { DisposedError, UnsupportedVersionError } from '../../errors.ts'

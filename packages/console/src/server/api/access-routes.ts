@@ -1,5 +1,5 @@
 /** Who may do what: access control lists, users and quotas. */
-import { listAcls, listQuotas, listUserCredentials, type QuotaEntity } from '@ottla/client/admin.ts'
+import { listAcls, listQuotas, listUserCredentials, type QuotaEntity } from '@ottla/client/admin'
 import type { AclEntry, QuotaEntry, UserEntry } from '../../api.ts'
 import type { Route } from './route.ts'
 

@@ -1,9 +1,8 @@
 /** The cluster and its brokers. */
-import { VERSION } from '@ottla/base/version.ts'
-import { describeMirrors, worstState } from '@ottla/client/admin/mirrors.ts'
-import { listGroups } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { ANSWER_MS_MAX, readCluster } from '@ottla/insight/cluster.ts'
+import { VERSION } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeMirrors, listGroups, worstState } from '@ottla/client/admin'
+import { ANSWER_MS_MAX, readCluster } from '@ottla/insight/cluster'
 import type { ClusterOverview, MirrorSummary } from '../../api.ts'
 import type { ApiContext, Route } from './route.ts'
 

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { alterGroupOffsets, createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { GroupConsumer } from '@ottla/client/consumer/group-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import { ClusterMemory } from '@ottla/insight/cluster.ts'
+import { systemClock } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { GroupConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { ClusterMemory } from '@ottla/insight/cluster'
 import type { Group, GroupSummary, GroupsBehind, LagHistory, OffsetPlan, TopicGroup } from '../../api.ts'
-import { TestConsole } from '../testing.ts'
+import { TestConsole } from '../../testing/console-fixture.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -1,10 +1,8 @@
 /** Consumer groups: list, members and lag, deletion, and moving their offsets. */
-import { deleteGroups } from '@ottla/client/admin.ts'
-import { countJobs } from '@ottla/client/queue/job-counts.ts'
-import { groupSettings } from '@ottla/client/queue/queue-setup.ts'
-import { retryDeadJobs } from '@ottla/client/queue/retry-dead-jobs.ts'
-import { describe, FIGURES_MAX, figures, GROUP_MS_MAX, lagHistory, summaries } from '@ottla/insight/groups.ts'
-import { HttpError, orThrow } from '@ottla/service/service.ts'
+import { deleteGroups } from '@ottla/client/admin'
+import { countJobs, groupSettings, retryDeadJobs } from '@ottla/client/queue'
+import { describe, FIGURES_MAX, figures, GROUP_MS_MAX, lagHistory, summaries } from '@ottla/insight/groups'
+import { HttpError, orThrow } from '@ottla/service'
 import { carryOut, moveOf, planMove, plannedChange } from '../offset-moves.ts'
 import { type Route, wholeOf } from './route.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Broker } from '@ottla/broker/broker.ts'
-import { TestConsole } from '../testing.ts'
+import { Broker } from '@ottla/broker'
+import { TestConsole } from '../../testing/console-fixture.ts'
 import { openApi } from './openapi.ts'
 import { ROUTES } from './router.ts'
 

@@ -1,5 +1,5 @@
 /** Describes the API in OpenAPI's form, from its routes and the schemas of its types. */
-import { VERSION } from '@ottla/base/version.ts'
+import { VERSION } from '@ottla/base'
 import type { Route } from './route.ts'
 import schemas from './schemas.json' with { type: 'json' }
 

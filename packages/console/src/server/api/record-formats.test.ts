@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HttpServer } from '@ottla/base/network/http-server.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { createTopics } from '@ottla/client/admin.ts'
-import { openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
-import { type MaskRules, RecordReader, Schemas } from '@ottla/insight/records.ts'
+import { HttpServer } from '@ottla/base/http'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
+import { type MaskRules, RecordReader, Schemas } from '@ottla/insight/records'
 import type { Content, RecordLine, RecordRow } from '../../api.ts'
 import { isCut } from '../../pages/whole-records.ts'
-import { TestConsole } from '../testing.ts'
+import { TestConsole } from '../../testing/console-fixture.ts'
 
 const USER = {
   type: 'record',

@@ -1,9 +1,9 @@
 /** Records of a topic: search, one record, and sending one. */
 
-import { describeTopics } from '@ottla/client/admin.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { AssignedConsumer } from '@ottla/client/consumer/assigned-consumer.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
+import type { Client } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
 import {
   BEFORE_STABLE,
   BEHIND_STABLE,
@@ -22,9 +22,9 @@ import {
   type SearchPlan,
   stableOffsets,
   transactionOf,
-} from '@ottla/insight/records.ts'
-import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
-import { HttpError, orThrow } from '@ottla/service/service.ts'
+} from '@ottla/insight/records'
+import { partitionForKey } from '@ottla/protocol/records'
+import { HttpError, orThrow } from '@ottla/service'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 

@@ -1,15 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base/deferred.ts'
-import { HeldObjects } from '@ottla/base/process/held-objects.fixture.ts'
-import { systemClock } from '@ottla/base/time/clock.ts'
-import { systemTimers } from '@ottla/base/time/node-timers.ts'
-import { withProperty } from '@ottla/base/with-property.fixture.ts'
-import { Broker } from '@ottla/broker/broker.ts'
-import { createTopics, deleteRecords, listGroups } from '@ottla/client/admin.ts'
-import { type Client, openClient } from '@ottla/client/client.ts'
-import { Producer } from '@ottla/client/producer/producer.ts'
-import type { ProducerRecord } from '@ottla/client/producer/producer-record.ts'
+import { deferred } from '@ottla/base'
+import { HeldObjects } from '@ottla/base/testing/held-objects.ts'
+import { withProperty } from '@ottla/base/testing/with-property.ts'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, deleteRecords, listGroups } from '@ottla/client/admin'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import {
   type FilteredRecord,
   liveLines,
@@ -19,10 +17,10 @@ import {
   RecordReader,
   Schemas,
   Search,
-} from '@ottla/insight/records.ts'
-import { partitionForKey } from '@ottla/protocol/records/murmur2.ts'
+} from '@ottla/insight/records'
+import { partitionForKey } from '@ottla/protocol/records'
 import type { RecordLine, RecordRow, SearchEnd } from '../../api.ts'
-import { TestConsole } from '../testing.ts'
+import { TestConsole } from '../../testing/console-fixture.ts'
 
 /** 1 January 2026. */
 const START_MS = 1_767_225_600_000

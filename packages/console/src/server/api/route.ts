@@ -1,9 +1,9 @@
 /** What a route of the API is, and what its handler gets. */
-import type { Semaphore } from '@ottla/base/semaphore.ts'
-import type { Client } from '@ottla/client/client.ts'
-import type { ClusterMemory } from '@ottla/insight/cluster.ts'
-import type { RecordReader } from '@ottla/insight/records.ts'
-import { HttpError, type ServiceContext } from '@ottla/service/service.ts'
+import type { Semaphore } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import type { ClusterMemory } from '@ottla/insight/cluster'
+import type { RecordReader } from '@ottla/insight/records'
+import { HttpError, type ServiceContext } from '@ottla/service'
 
 export interface ApiContext {
   /** Logged in as the caller, so the brokers decide what the caller may do. */

@@ -1,8 +1,8 @@
 /** Has the list of all routes of the API, and adds them to the service: each is called with its context, and returns JSON. */
-import { Semaphore } from '@ottla/base/semaphore.ts'
-import type { Client } from '@ottla/client/client.ts'
-import { ClusterMemory } from '@ottla/insight/cluster.ts'
-import { HttpError, type ServiceContext, streamResponse } from '@ottla/service/service.ts'
+import { Semaphore } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { ClusterMemory } from '@ottla/insight/cluster'
+import { HttpError, type ServiceContext, streamResponse } from '@ottla/service'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
 import { GROUP_ROUTES } from './group-routes.ts'

@@ -9,10 +9,10 @@ import {
   describeTopics,
   incrementalAlterConfigs,
   type TopicDescription,
-} from '@ottla/client/admin.ts'
-import { allTopics, partitionFigures, storedParts, topicFigures } from '@ottla/insight/cluster.ts'
-import { groupsOfTopic } from '@ottla/insight/groups.ts'
-import { HttpError, orThrow } from '@ottla/service/service.ts'
+} from '@ottla/client/admin'
+import { allTopics, partitionFigures, storedParts, topicFigures } from '@ottla/insight/cluster'
+import { groupsOfTopic } from '@ottla/insight/groups'
+import { HttpError, orThrow } from '@ottla/service'
 import type { Setting, Topic, TopicSummary } from '../../api.ts'
 import { carryOutDeletion, oldestRecordMs, planDeletion } from '../old-records.ts'
 import { type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'

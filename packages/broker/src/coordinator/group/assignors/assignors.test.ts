@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { assignorNamed } from '../consumer/target-assignment.ts'
 import type { AssignorInput, SubscribedMember } from './assignors.ts'
 import { areSame, countOf, fromList, NO_PARTITIONS, type TopicPartitions, toList } from './topic-partitions.ts'

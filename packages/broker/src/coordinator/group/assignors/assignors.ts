@@ -2,7 +2,7 @@
  * The interface of the assignors of consumer groups: the input is the subscriptions and the last assignment of all members, the result
  * the new assignment.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from './topic-partitions.ts'
 
 export interface SubscribedMember {

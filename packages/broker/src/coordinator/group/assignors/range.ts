@@ -4,7 +4,7 @@
  * are divided in the same way. The last assignment is not used. Assignments are still stable, because members are
  * ordered by id, static members first, by instance id.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput, SubscribedMember } from './assignors.ts'
 import { addTo, areSame, type TopicPartitions } from './topic-partitions.ts'
 

@@ -6,7 +6,7 @@
  * topics. Otherwise each topic is spread by itself among its subscribers. Kafka's may leave a partition with one member less; this one
  * exchanges partitions between two members then. Pure.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
 export interface SharingMember {

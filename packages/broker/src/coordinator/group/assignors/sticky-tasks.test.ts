@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { type AssignedTasks, assignTasks, type MemberWithTasks } from './sticky-tasks.ts'
 
 const NONE = new Map<string, Set<number>>()

@@ -2,7 +2,7 @@
  * Sets of partitions of several topics: pure functions, and the conversion from and to the lists in records and
  * replies.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 
 /** Immutable. A topic without partitions is left out. */
 export type TopicPartitions = ReadonlyMap<Uuid, ReadonlySet<number>>

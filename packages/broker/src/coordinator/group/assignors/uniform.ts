@@ -11,8 +11,8 @@
  * the number of partitions plus the members of each class.
  */
 
-import { assert } from '@ottla/base/assert.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import { assert } from '@ottla/base'
+import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput } from './assignors.ts'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 

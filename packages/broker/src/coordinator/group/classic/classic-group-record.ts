@@ -2,7 +2,7 @@
  * A classic group in the log: one record of type GroupMetadata has all of it. The log does not show a rebalance in
  * progress. After a fail-over the group is Stable in the last generation that was written, or Empty.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

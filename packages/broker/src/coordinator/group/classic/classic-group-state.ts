@@ -7,7 +7,7 @@
  *                 └────────────────────┴─────────────────────┘
  * ```
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { GroupEnvironment } from '../group.ts'
 import { type ClassicMember, Members } from './classic-members.ts'
 

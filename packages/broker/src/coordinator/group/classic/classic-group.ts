@@ -6,7 +6,7 @@
  * The log has only generations (`classic-group-record.ts`). A rebalance in progress is known to this coordinator alone. If
  * the coordinator changes, the members get NOT_COORDINATOR and join again.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { CoordinatorRecord, Step } from '../../runtime/state-machine.ts'
 import type { CommitCheck, CommitRequest, Group, OffsetAging } from '../group.ts'
 import { type GroupRecord, groupTombstone } from '../group-records.ts'

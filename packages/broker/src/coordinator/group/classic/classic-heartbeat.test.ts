@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CommitRequest } from '../group.ts'
-import { ClassicHarness } from './classic-harness.ts'
+import { ClassicHarness } from '../testing/classic-fixture.ts'
 
 test('a heartbeat keeps the session of a stable member', () => {
   const harness = new ClassicHarness()

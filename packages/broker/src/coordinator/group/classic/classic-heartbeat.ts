@@ -1,5 +1,5 @@
 /** Heartbeat to a classic group, and the check of OffsetCommit, which renews the session too. */
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import type { CommitCheck, CommitRequest } from '../group.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

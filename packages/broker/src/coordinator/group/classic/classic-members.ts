@@ -4,11 +4,10 @@
  * changed through it alone. It also owns the member ids that were given out and not used yet (KIP-394), and the list of members that have
  * not sent SyncGroup.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import type { ErrorName, RequestOf, ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
 import type { Ticket } from '../../runtime/state-machine.ts'
 import { Counter } from '../counts-by-key.ts'
 

@@ -1,11 +1,10 @@
 /** The requests of the classic protocol as types, the replies to JoinGroup and SyncGroup, and the answers to requests that wait. */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import type { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import type { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
 import type { Call } from '../group.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, metadataFor, NO_BYTES } from './classic-members.ts'

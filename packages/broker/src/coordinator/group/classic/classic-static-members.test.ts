@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { encodeVersioned } from '@ottla/protocol/versioned.ts'
+import { ConsumerProtocolAssignment, ConsumerProtocolSubscription, encodeVersioned } from '@ottla/protocol'
+import { ClassicHarness, errorOf } from '../testing/classic-fixture.ts'
 import { imageWith } from '../testing/transcript.ts'
-import { ClassicHarness, errorOf } from './classic-harness.ts'
 
 const STATIC = { instanceId: 'i', sessionTimeoutMs: 20_000 }
 

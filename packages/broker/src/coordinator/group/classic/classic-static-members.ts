@@ -2,8 +2,8 @@
  * A static member that comes back without its member id (KIP-345). It gets a new id and replaces its old self, which is
  * fenced. If the group is stable and its assignment still fits, there is no rebalance; only the new id is written.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
 import { groupMetadataRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberTerms, newMember, selectProtocol } from './classic-members.ts'

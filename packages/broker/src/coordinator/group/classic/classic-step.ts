@@ -2,8 +2,8 @@
  * How an event at a classic group, for example a request or the end of a timer, becomes a step for the runner. `buildStep` calls the
  * function that handles the event. The function changes the group, and puts answers, timers and at most one record into `context.step`.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
 import {
   type Answer,
   answer,

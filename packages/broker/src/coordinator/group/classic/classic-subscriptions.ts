@@ -2,9 +2,9 @@
  * The topics that a classic group of consumers reads. They come from the subscriptions that the members sent with
  * JoinGroup.
  */
-import { DecodeError, Reader } from '@ottla/protocol/bytes.ts'
-import { ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+
+import type { Uuid } from '@ottla/metadata'
+import { ConsumerProtocolSubscription, DecodeError, Reader } from '@ottla/protocol'
 import { addTo, has } from '../assignors/topic-partitions.ts'
 import { readAssignment } from '../consumer/consumer-protocol.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

@@ -1,7 +1,7 @@
 /** A classic group in the form of DescribeGroups. */
+
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { metadataFor, NO_BYTES } from './classic-members.ts'
 

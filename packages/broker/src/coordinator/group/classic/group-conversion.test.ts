@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { step } from '../../runtime/state-machine.ts'
 import { decodeGroupRecord } from '../group-records.ts'
 import type { AnyGroup } from '../groups-by-id.ts'
-import { ClassicHarness, errorOf, GROUP_ID } from './classic-harness.ts'
+import { ClassicHarness, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
 import { classicGroupOf, convertibleMembers, whenReplaced } from './group-conversion.ts'
 
 const bytes = (text: string) => Buffer.from(text)

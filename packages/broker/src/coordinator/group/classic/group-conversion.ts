@@ -3,7 +3,7 @@
  * classic group is made from the members of a consumer group. `consumer/upgrade-group.ts` and `consumer/downgrade-group.ts` decide
  * when a group is converted.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import { answer, type CoordinatorRecord, type Step, step } from '../../runtime/state-machine.ts'
 import type { GroupEnvironment } from '../group.ts'
 import { ClassicGroup } from './classic-group.ts'

@@ -5,10 +5,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { errorName } from '@ottla/protocol'
+import { ClassicHarness, type JoinParts } from '../testing/classic-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
-import { ClassicHarness, type JoinParts } from './classic-harness.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
 const CLIENTS = 5

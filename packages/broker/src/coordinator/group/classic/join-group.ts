@@ -4,7 +4,7 @@
  * member that joins again without a change gets the present generation. Static members that come back without their
  * member id are handled in `classic-static-members.ts`.
  */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import { newGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

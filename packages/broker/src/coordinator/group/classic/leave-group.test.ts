@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { ClassicHarness, errorOf } from './classic-harness.ts'
+import { errorName } from '@ottla/protocol'
+import { ClassicHarness, errorOf } from '../testing/classic-fixture.ts'
 import type { LeaveReply } from './classic-replies.ts'
 
 const errorsOf = ({ members = [] }: LeaveReply) => members.map(({ errorCode }) => errorName(errorCode))

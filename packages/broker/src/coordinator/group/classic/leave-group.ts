@@ -2,7 +2,7 @@
  * LeaveGroup to a classic group. Up to version 2 a request names one member. Later versions name several, each with an
  * error of its own. Administrators remove static members by their instance id alone.
  */
-import { type ErrorName, errorCode } from '@ottla/protocol/errors.ts'
+import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import type { LeaveCall, LeaveReply } from './classic-replies.ts'

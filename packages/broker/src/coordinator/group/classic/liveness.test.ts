@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { errorName } from '@ottla/protocol'
+import { ClassicHarness } from '../testing/classic-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
-import { ClassicHarness } from './classic-harness.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
 /** Sessions last 10 s. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TimerStart } from '../../runtime/state-machine.ts'
-import { ClassicHarness, errorOf, START_MS } from './classic-harness.ts'
+import { ClassicHarness, errorOf, START_MS } from '../testing/classic-fixture.ts'
 
 test('the first join phase of an empty group waits for the initial delay, however soon all have joined', () => {
   const harness = new ClassicHarness()

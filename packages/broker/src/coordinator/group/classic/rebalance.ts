@@ -7,8 +7,8 @@
  * largest rebalance timeout of the members. Dynamic members that have not joined are removed then. Static members stay
  * until their session expires (KIP-345), or until the time for SyncGroup is over.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
 import type { TimerStart } from '../../runtime/state-machine.ts'
 import { emptyGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

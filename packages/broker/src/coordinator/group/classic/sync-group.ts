@@ -3,8 +3,8 @@
  * the generation. When the record is in the log, the group is stable. When it is committed, all waiting members get their assignments.
  * Members that send SyncGroup later do not wait for the group leader.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import { assert } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import { groupMetadataRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'

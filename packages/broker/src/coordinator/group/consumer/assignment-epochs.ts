@@ -2,7 +2,7 @@
  * Since which member epoch a member owns each of its partitions (KIP-1251). The member may commit offsets of a partition with
  * that epoch or a later one: its commit may be on the way while the group has given it a new epoch.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 
 /** Partitions that the member got with its present epoch are left out. */

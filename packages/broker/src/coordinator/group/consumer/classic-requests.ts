@@ -4,7 +4,7 @@
  * no group leader, and a SyncGroup only fetches the assignment. A heartbeat tells the member to join again if it has to
  * revoke partitions or can get new ones.
  */
-import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol/errors.ts'
+import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import { answer, type Step, step, type TimerStart, together } from '../../runtime/state-machine.ts'
 import { has } from '../assignors/topic-partitions.ts'
 import { NO_BYTES, protocolsOf } from '../classic/classic-members.ts'

@@ -1,5 +1,5 @@
 /** The changes that one event makes to a consumer group: to its members, and to the expressions that they subscribe by. */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import type { Counter } from '../counts-by-key.ts'

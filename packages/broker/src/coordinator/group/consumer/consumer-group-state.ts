@@ -2,8 +2,8 @@
  * The state of a consumer group that is in the log. `apply` alone changes it, in normal operation and in a replay.
  * After compaction the records of a member can come in any order, so no record relies on another one.
  */
-import { assert } from '@ottla/base/assert.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import { assert } from '@ottla/base'
+import type { Uuid } from '@ottla/metadata'
 import { fromList, NO_PARTITIONS, type TopicPartitions } from '../assignors/topic-partitions.ts'
 import { Counter } from '../counts-by-key.ts'
 import { FIRST_EPOCH } from '../group.ts'

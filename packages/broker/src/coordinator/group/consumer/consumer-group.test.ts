@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { imageChange } from '../../../metadata/image/topic-changes.ts'
+import { imageChange } from '@ottla/metadata'
 import { fromList } from '../assignors/topic-partitions.ts'
 import type { CommitRequest } from '../group.ts'
 import { groupRecord } from '../group-records.ts'
+import { GROUP, joining, Scene } from '../testing/consumer-fixture.ts'
 import { decoded, imageWith, topicIdOf } from '../testing/transcript.ts'
 import { PartitionOwners } from './consumer-group-state.ts'
-import { GROUP, joining, Scene } from './consumer-harness.ts'
 import { TopicWatch } from './topic-watch.ts'
 
 function commit(parts: Partial<CommitRequest>): CommitRequest {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { joining, type Said, Scene } from '../testing/consumer-fixture.ts'
 import { imageWith } from '../testing/transcript.ts'
-import { joining, type Said, Scene } from './consumer-harness.ts'
 
 test('the first member makes the group and has all partitions in one heartbeat', () => {
   const scene = new Scene({ t: 3 })

@@ -2,9 +2,9 @@
  * ConsumerGroupHeartbeat of a member that joins or stays (KIP-848). Finds out which member it is, and what the request tells of it.
  * `member-update.ts` decides what this changes. All changes are in a draft: the group itself changes when the log has the draft's records.
  */
+
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { answer, refusedAlive, type Step, step } from '../../runtime/state-machine.ts'
 import { areSame, fromList, toList } from '../assignors/topic-partitions.ts'
 import type { Call, Caller } from '../group.ts'

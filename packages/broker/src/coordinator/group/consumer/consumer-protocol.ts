@@ -2,10 +2,15 @@
  * The embedded consumer protocol: the subscriptions and assignments that members of the classic protocol exchange as
  * bytes. It names topics, not topic ids. Topics that do not exist are left out.
  */
-import { DecodeError } from '@ottla/protocol/bytes.ts'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { decodeVersioned, encodeVersioned } from '@ottla/protocol/versioned.ts'
-import type { MetadataImage, Uuid } from '../../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage, Uuid } from '@ottla/metadata'
+import {
+  ConsumerProtocolAssignment,
+  ConsumerProtocolSubscription,
+  DecodeError,
+  decodeVersioned,
+  encodeVersioned,
+} from '@ottla/protocol'
 import { addTo, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 
 export interface ClassicSubscription {

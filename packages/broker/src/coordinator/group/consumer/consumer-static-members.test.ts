@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { joining, Scene } from './consumer-harness.ts'
+import { joining, Scene } from '../testing/consumer-fixture.ts'
 
 const instanceId = 'i'
 

@@ -1,8 +1,8 @@
 /** A consumer group as ConsumerGroupDescribe shows it, and the state that its epochs and members make. */
+
+import type { MetadataImage } from '@ottla/metadata'
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
 import { type TopicPartitions, toList, union } from '../assignors/topic-partitions.ts'
 import type { GroupContext } from './consumer-group-context.ts'
 import type { GroupState } from './consumer-group-state.ts'

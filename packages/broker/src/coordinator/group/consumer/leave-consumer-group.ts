@@ -1,5 +1,5 @@
 /** Removes members: after a heartbeat with epoch -1 or -2, after LeaveGroup, or when their session expires. */
-import { errorCode } from '@ottla/protocol/errors.ts'
+import { errorCode } from '@ottla/protocol'
 import { answer, type Step, step } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS } from '../assignors/topic-partitions.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Scene } from '../testing/consumer-fixture.ts'
 import { topicIdOf } from '../testing/transcript.ts'
-import { Scene } from './consumer-harness.ts'
 
 const FULL = { rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['t'] }
 

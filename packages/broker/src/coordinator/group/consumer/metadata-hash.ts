@@ -2,7 +2,7 @@
  * A hash of the topic metadata that an assignment depends on: which topics exist, their ids and their partition counts.
  * A group keeps it with its epoch. So a new coordinator can tell whether the topics have changed.
  */
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
+import type { MetadataImage } from '@ottla/metadata'
 
 /** The hash if no topic exists. */
 export const NO_TOPICS_HASH = 0n

@@ -5,16 +5,20 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Random, seededRandom } from '@ottla/base/random.ts'
-import { eachSeed } from '@ottla/base/seeds.ts'
-import { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { decodeVersioned, encodeVersioned } from '@ottla/protocol/versioned.ts'
+import { type Random, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import {
+  ConsumerProtocolAssignment,
+  ConsumerProtocolSubscription,
+  decodeVersioned,
+  encodeVersioned,
+  errorName,
+} from '@ottla/protocol'
 import type { JoinReply, SyncReply } from '../classic/classic-replies.ts'
+import { joining } from '../testing/consumer-fixture.ts'
+import { Classic } from '../testing/migration-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
-import { joining } from './consumer-harness.ts'
 import type { ConsumerHeartbeatReply } from './consumer-heartbeat.ts'
-import { Classic } from './migration-harness.ts'
 
 const PARTITIONS = 6
 const SEEDS = 60

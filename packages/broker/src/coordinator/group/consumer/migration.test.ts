@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ConsumerProtocolAssignment } from '@ottla/protocol/embedded/consumer-protocol.ts'
-import { errorName } from '@ottla/protocol/errors.ts'
-import { encodeVersioned } from '@ottla/protocol/versioned.ts'
+import { ConsumerProtocolAssignment, encodeVersioned, errorName } from '@ottla/protocol'
 import { type GroupRecord, groupRecord } from '../group-records.ts'
-import { joining } from './consumer-harness.ts'
-import { Classic } from './migration-harness.ts'
+import { joining } from '../testing/consumer-fixture.ts'
+import { Classic } from '../testing/migration-fixture.ts'
 
 /** Of the protocols that the log says a member supports. */
 function namesOf({ type, value }: GroupRecord): string[] {

@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { GROUP, joining, type Said, Scene } from '../testing/consumer-fixture.ts'
 import { timerKey } from './consumer-group-context.ts'
-import { GROUP, joining, type Said, Scene } from './consumer-harness.ts'
 
 const SESSION_MS = 45_000
 const EVERYTHING = { t: [0, 1, 2, 3, 4, 5, 6, 7] }

@@ -1,5 +1,5 @@
 /** Checks whether a member may commit or fetch offsets of its group. */
-import type { ErrorName } from '@ottla/protocol/errors.ts'
+import type { ErrorName } from '@ottla/protocol'
 import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest } from '../group.ts'
 
 /** A member of a consumer or a streams group. */

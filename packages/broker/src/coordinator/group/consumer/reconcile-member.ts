@@ -10,8 +10,9 @@
  * ```
  * A partition has one owner at a time: the member that has it in `assigned` or `revoking` in the log.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+
+import type { Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import { addTo, has, haveCommon, NO_PARTITIONS, type TopicPartitions, union } from '../assignors/topic-partitions.ts'
 import { keptEpochs } from './assignment-epochs.ts'
 import type { CurrentAssignment, Member } from './consumer-member.ts'

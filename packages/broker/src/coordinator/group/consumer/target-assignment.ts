@@ -1,6 +1,6 @@
 /** Computes the target assignment of a group with the assignor that most members ask for. */
-import { assert } from '@ottla/base/assert.ts'
-import type { MetadataImage, Uuid } from '../../../metadata/image/metadata-image.ts'
+import { assert } from '@ottla/base'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { Assignor, AssignorInput, SubscribedMember } from '../assignors/assignors.ts'
 import { assignRanges } from '../assignors/range.ts'
 import { areSame } from '../assignors/topic-partitions.ts'

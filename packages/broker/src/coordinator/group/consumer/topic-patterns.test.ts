@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { joining, Scene } from '../testing/consumer-fixture.ts'
 import { imageWith } from '../testing/transcript.ts'
-import { joining, Scene } from './consumer-harness.ts'
 
 const byRegex = (subscribedTopicRegex: string) => ({ subscribedTopicNames: null, subscribedTopicRegex })
 

@@ -3,9 +3,10 @@
  * slices between the turns of the event loop. A topic matches if the expression matches its whole name, it is not
  * internal, and the member whose heartbeat started the resolution may describe it.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import { type ClientPattern, clientPattern, patternSize } from '../../../config.ts'
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
 import { type BackgroundWork, type Step, step } from '../../runtime/state-machine.ts'
 import type { Caller } from '../group.ts'
 import type { GroupContext } from './consumer-group-context.ts'

@@ -2,8 +2,7 @@
  * Tells the groups of a machine when their topics change. An index by topic finds the groups, so that a change costs
  * nothing for other groups. The groups fill the index when records are applied; it is not in the log.
  */
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
-import type { ImageChange, TopicChange } from '../../../metadata/image/topic-changes.ts'
+import type { ImageChange, MetadataImage, TopicChange } from '@ottla/metadata'
 
 /** Implemented by groups. */
 export interface TopicWatcher {

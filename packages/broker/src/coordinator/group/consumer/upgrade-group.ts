@@ -4,7 +4,7 @@
  * as they are, and the assignments become the target. The old members are told to join again, and continue with the
  * classic protocol (`classic-requests.ts`).
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { answerError, step, together } from '../../runtime/state-machine.ts'
 import { addTo, has, type TopicPartitions, union } from '../assignors/topic-partitions.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'

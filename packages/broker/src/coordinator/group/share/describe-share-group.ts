@@ -1,8 +1,8 @@
 /** A share group as ShareGroupDescribe shows it. */
+
+import type { MetadataImage } from '@ottla/metadata'
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
 import { toList } from '../assignors/topic-partitions.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 import type { ShareMember } from './share-member.ts'

@@ -2,7 +2,7 @@
  * The next epoch of a share group: decides whether it begins, computes its target assignment, and finds the partitions for which the share
  * coordinator has to make a state first.
  */
-import { createdRevisionOf, type MetadataImage, type Uuid } from '../../../metadata/image/metadata-image.ts'
+import { createdRevisionOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type Answer, answer, type CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { assignShares } from '../assignors/simple.ts'
 import { addTo, areSame, type TopicPartitions, toList, union, without } from '../assignors/topic-partitions.ts'

@@ -2,7 +2,7 @@
  * The state of a share group that is in the log. `apply` alone changes it, in normal operation and in a replay. After compaction the
  * records of a member can come in any order, so no record relies on another one.
  */
-import { assert } from '@ottla/base/assert.ts'
+import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { fromList, NO_PARTITIONS, type TopicPartitions } from '../assignors/topic-partitions.ts'
 import { Counter } from '../counts-by-key.ts'

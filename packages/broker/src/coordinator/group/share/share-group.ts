@@ -3,7 +3,7 @@
  * they have. What happens to the records is known to the leaders of the partitions, and stored by the share coordinator.
  * `group-machine.ts` calls this class.
  */
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { Uuid } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { TopicWatch, TopicWatcher } from '../consumer/topic-watch.ts'

@@ -4,9 +4,9 @@
  *
  * Partitions are assigned once the share coordinator has a state of them. The first heartbeat that names a topic begins this.
  */
+
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import {
   answer,
   type CoordinatorRecord,

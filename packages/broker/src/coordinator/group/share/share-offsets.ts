@@ -6,13 +6,11 @@
  * The changes of one group follow each other. Methods reject with a ProtocolError if the group refuses the whole change.
  */
 
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timers } from '@ottla/base/time/timers.ts'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { taskFields } from '../../../health/task-health.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
-import type { WithProbes } from '../../../probes/probes.ts'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import { pause, type Timers } from '@ottla/base/time'
+import type { Uuid } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { LeaderOffset, LeaderOffsets } from '../../runtime/leader-offsets.ts'
 import type { Operation } from '../../runtime/state-machine.ts'
 import type { ShareStates } from '../../share/share-states.ts'

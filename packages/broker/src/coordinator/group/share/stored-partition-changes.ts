@@ -2,8 +2,9 @@
  * The changes of stored states, each with a begin and an end. In between, the share coordinator is asked. While one is under way, no
  * heartbeat begins another.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { Uuid } from '../../../metadata/image/metadata-image.ts'
+
+import type { Uuid } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import { answer, answerError, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS, type TopicPartitions, union, without } from '../assignors/topic-partitions.ts'
 import { epochRecord } from './share-epoch.ts'

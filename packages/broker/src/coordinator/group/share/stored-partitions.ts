@@ -2,7 +2,7 @@
  * For which partitions the share coordinator has a state of this group. Only those are assigned to members. The group keeps it in a
  * record, so that the states can be found and deleted. Pure.
  */
-import type { MetadataImage, Uuid } from '../../../metadata/image/metadata-image.ts'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import { type GroupRecordValue, groupRecord } from '../group-records.ts'

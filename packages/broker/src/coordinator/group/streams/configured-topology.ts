@@ -2,8 +2,9 @@
  * A topology beside the topics that exist: which tasks there are, and what is missing before members can get them. Computed again when
  * a topic changes. It is not in the log.
  */
-import type { CreateTopic } from '../../../metadata/commands/controller-client.ts'
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import type { CreateTopic } from '../../../cluster/commands/controller-client.ts'
 import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import { largest, partitionCounts, WrongPartitionCount } from './partition-counts.ts'
 import { type InternalTopic, requiredTopics, sourcesOf, type Topology } from './topology.ts'

@@ -1,7 +1,7 @@
 /** A streams group as StreamsGroupDescribe shows it. */
+
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
-import type { ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { errorCode } from '@ottla/protocol/errors.ts'
 import { STREAMS_ASSIGNOR } from '../../../config/assignor-names.ts'
 import { configuredOf } from './configured-topology.ts'
 import type { StreamsContext } from './streams-group-context.ts'

@@ -1,5 +1,5 @@
 /** Members leave a streams group: by a heartbeat, for good or for a short time, or because they were silent or slow for too long. */
-import { errorCode } from '@ottla/protocol/errors.ts'
+import { errorCode } from '@ottla/protocol'
 import { answer, type Step, step } from '../../runtime/state-machine.ts'
 import { allTimerKeys } from '../consumer/consumer-group-context.ts'
 import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'

@@ -5,9 +5,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import * as fc from '@ottla/base/fast-check.ts'
+import * as fc from '@ottla/base/testing/fast-check.ts'
 import { timerKey } from '../consumer/consumer-group-context.ts'
-import { GROUP, joining, NOTHING, read, type Said, StreamsScene, type ToldTasks, text } from './streams-harness.ts'
+import {
+  GROUP,
+  joining,
+  NOTHING,
+  read,
+  type Said,
+  StreamsScene,
+  type ToldTasks,
+  text,
+} from '../testing/streams-fixture.ts'
 
 const SESSION_MS = 45_000
 const DELAY_MS = 3000

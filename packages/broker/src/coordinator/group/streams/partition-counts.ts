@@ -3,7 +3,7 @@
  * largest topic that its writer reads, unless the application fixes the number. Topics that are joined have the same number. The
  * changelog of a store has one for each task.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { type Subtopology, sourcesOf, type Topology } from './topology.ts'
 
 /** Topics that are joined, or an internal topic that exists, have other numbers of partitions. */

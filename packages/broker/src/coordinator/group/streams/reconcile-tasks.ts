@@ -10,7 +10,7 @@
  * - standby to active: it keeps the standby task until it gets the active one.
  * - between standby and warm-up: at once.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { countOf, haveCommon, without } from '../assignors/topic-partitions.ts'
 import { type StreamsMember, withTasks } from './streams-member.ts'
 import {

@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import {
+  COUNTING,
+  GROUP,
+  internalTopic,
+  joining,
+  NOTHING,
+  StreamsScene,
+  subtopology,
+} from '../testing/streams-fixture.ts'
 import { STATUS } from './configured-topology.ts'
-import { COUNTING, GROUP, internalTopic, joining, NOTHING, StreamsScene, subtopology } from './streams-harness.ts'
 
 const TOPICS = { in: 2, hop: 2, log: 2 }
 const ALL = ['0_0', '0_1', '1_0', '1_1']

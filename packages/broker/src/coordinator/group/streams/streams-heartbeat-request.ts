@@ -1,8 +1,8 @@
 /** The types of a StreamsGroupHeartbeat, and its checks that do not need the group, in Kafka's order. The handler calls them. */
+
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
-import type { CreateTopic } from '../../../metadata/commands/controller-client.ts'
+import type { CreateTopic } from '../../../cluster/commands/controller-client.ts'
 import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
 import type { Call } from '../group.ts'
 import { NO_TASKS, type Tasks, tasksFromList } from './tasks.ts'

@@ -2,7 +2,7 @@
  * StreamsGroupHeartbeat of a member that joins or stays (KIP-1071). The group's epoch rises when a member, the topology, its topics or
  * the settings have changed, and with it comes a new target assignment. Then the member moves one step towards its target.
  */
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import { ProtocolError } from '@ottla/protocol'
 import { answer, refusedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { assignTasks } from '../assignors/sticky-tasks.ts'
 import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'

@@ -1,6 +1,7 @@
 /** The reply to a StreamsGroupHeartbeat: the member's tasks, why there are none yet, and where other instances can be asked. */
-import { errorCode } from '@ottla/protocol/errors.ts'
-import type { MetadataImage } from '../../../metadata/image/metadata-image.ts'
+
+import type { MetadataImage } from '@ottla/metadata'
+import { errorCode } from '@ottla/protocol'
 import { type ConfiguredTopology, STATUS, type Status } from './configured-topology.ts'
 import { type StreamsContext, settingsOf } from './streams-group-context.ts'
 import type { StreamsGroupDraft } from './streams-group-draft.ts'

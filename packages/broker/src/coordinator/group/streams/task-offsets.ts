@@ -2,9 +2,9 @@
  * How far the state of tasks goes that a member has on its disk, and how far their changelogs go. Members report both from time to
  * time. Not in the log: after a fail-over the next reports bring them back.
  */
+
+import { ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
 
 /** By subtopology and partition: the sum of the offsets in all changelogs of the task. */
 export type OffsetsByTask = ReadonlyMap<string, ReadonlyMap<number, number>>

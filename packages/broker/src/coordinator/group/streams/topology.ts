@@ -1,6 +1,7 @@
 /** The topology of a Kafka Streams application, as its members send it and as the log has it. */
+
+import type { RequestOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
-import type { RequestOf } from '@ottla/protocol/codec.ts'
 import type { GroupRecordValue } from '../group-records.ts'
 
 export type Topology = GroupRecordValue<'streamsGroupTopology'>

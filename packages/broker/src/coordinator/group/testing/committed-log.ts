@@ -3,8 +3,8 @@
  * is sent when the state that it shows is committed. At that moment it is compared with a second machine that has only
  * the committed records.
  */
-import type { Random } from '@ottla/base/random.ts'
-import { ProtocolError } from '@ottla/protocol/errors.ts'
+import type { Random } from '@ottla/base'
+import { ProtocolError } from '@ottla/protocol'
 import { ParkedTimers } from '../../runtime/parked-timers.ts'
 import type { Answer, CoordinatorRecord, Operation, Step, Ticket, TimerStart } from '../../runtime/state-machine.ts'
 import { GroupMachine } from '../group-machine.ts'

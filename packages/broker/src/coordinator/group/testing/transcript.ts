@@ -4,8 +4,8 @@
  * machine returned is kept, so that tests can compare it.
  */
 import assert from 'node:assert/strict'
-import { type ErrorName, ProtocolError } from '@ottla/protocol/errors.ts'
-import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '../../../metadata/image/metadata-image.ts'
+import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { dueAgain } from '../../runtime/machine-runner.ts'
 import type {
   Answer,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { createHmac, generateKeyPairSync } from 'node:crypto'
 import { test } from 'node:test'
+import { TestProvider } from '../../../testing/identity-provider.ts'
 import { isSignedBy, KeySetError, readKeySet, readToken, TokenError } from './json-web-token.ts'
-import { TestProvider } from './test-provider.fixture.ts'
 
 const base64 = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url')
 

@@ -1,13 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk/disk.ts'
-import { MemoryDisk } from '@ottla/base/disk/memory-disk.ts'
-import { MemoryLogger } from '@ottla/base/logging/memory-logger.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { DiskError, MemoryDisk } from '@ottla/base/disk'
+import { NetworkError } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { TestProvider } from '../../../testing/identity-provider.ts'
 import { KeySetError } from './json-web-token.ts'
 import { KeyEndpoint, KeyFile, KeysPendingError, UNKNOWN_KEY_MS } from './keys.ts'
-import { TestProvider } from './test-provider.fixture.ts'
 
 const REFRESH_MS = 600_000
 

@@ -3,14 +3,11 @@
  * from time to time, and when a token names a key that is not known.
  */
 
-import { type Disk, DiskError } from '@ottla/base/disk/disk.ts'
-import { getOrInsert } from '@ottla/base/get-or-insert.ts'
-import type { Logger } from '@ottla/base/logging/logger.ts'
-import { NetworkError } from '@ottla/base/network/network.ts'
-import type { Clock } from '@ottla/base/time/clock.ts'
-import { pause } from '@ottla/base/time/repeat.ts'
-import type { Timer, Timers } from '@ottla/base/time/timers.ts'
-import { taskFields } from '../../../health/task-health.ts'
+import { getOrInsert } from '@ottla/base'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { NetworkError } from '@ottla/base/network'
+import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FakeTime } from '@ottla/base/time/fake-time.ts'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { TestProvider } from '../../../testing/identity-provider.ts'
 import { LoginError } from '../mechanism.ts'
 import { readKeySet } from './json-web-token.ts'
 import { oauthBearer, PAIRS_MAX } from './oauthbearer.ts'
-import { TestProvider } from './test-provider.fixture.ts'
 
 const NOW_SECONDS = 1_700_000_000
 const CLAIMS = { sub: 'ann', iat: NOW_SECONDS, exp: NOW_SECONDS + 600 }

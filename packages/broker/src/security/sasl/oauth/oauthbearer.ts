@@ -4,7 +4,7 @@
  *   client  n,[a=<user>],^Aauth=Bearer <token>^A[<extension>=<value>^A…]^A
  *   server  nothing; or {"status":"invalid_token"}, whereupon the client sends ^A and is refused
  */
-import type { Clock } from '@ottla/base/time/clock.ts'
+import type { Clock } from '@ottla/base/time'
 import { LoginError, type SaslExchange, type SaslMechanism, type SaslStep } from '../mechanism.ts'
 import { isSignedBy, readToken, type SignedToken, TokenError } from './json-web-token.ts'
 import type { ProviderKeys } from './keys.ts'

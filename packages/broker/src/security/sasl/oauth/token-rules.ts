@@ -1,5 +1,5 @@
 /** What a token must say so that its owner can log in. The rules are facts of Kafka, and of the library that it uses. */
-import { formatIsoTime } from '@ottla/base/time/iso-time.ts'
+import { formatIsoTime } from '@ottla/base/time'
 import { TokenError } from './json-web-token.ts'
 
 export interface TokenRules {

@@ -1,8 +1,0 @@
-import { test } from 'node:test'
-import { TempDirectory } from './temp-directory.ts'
-import { readBackAfterKill } from './tiered-records.ts'
-
-test('records leave the disk for a directory of objects, and come back from there after kill -9', async () => {
-  using objects = new TempDirectory('objects')
-  await readBackAfterKill(`file://${objects.path}`)
-})

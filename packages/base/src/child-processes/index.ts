@@ -1,0 +1,4 @@
+/** The port for child processes. */
+export type { ChildProcess, ChildProcesses } from './child-processes.ts'
+export { isDebugged } from './debugger.ts'
+export { nodeChildProcesses, parentChannel } from './node-child-processes.ts'

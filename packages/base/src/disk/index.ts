@@ -1,0 +1,15 @@
+/** The disk port, with its implementations on the file system and in memory. */
+export {
+  type BlockingDisk,
+  type BlockingDiskFile,
+  type DirectoryEntry,
+  type DirectoryLock,
+  type Disk,
+  DiskError,
+  type DiskFile,
+  type FileStat,
+} from './disk.ts'
+export type { DiskOperation } from './memory-device.ts'
+export { MemoryDisk } from './memory-disk.ts'
+export { NodeDisk } from './node-disk.ts'
+export { SyncQueue } from './sync-queue.ts'

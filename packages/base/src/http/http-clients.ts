@@ -1,0 +1,49 @@
+/** The open connections of an HTTP server, and which of them wait for no answer. The server is full of idle ones only until others come. */
+import type { Server } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { carrierOf } from '../network/onread-socket.ts'
+
+export class HttpClients implements Disposable {
+  /** The one that was used last is at the end. */
+  readonly #open = new Set<Duplex>()
+  /** How many requests of each connection are not answered yet. */
+  readonly #unanswered = new WeakMap<Duplex, number>()
+
+  get count(): number {
+    return this.#open.size
+  }
+
+  add(connection: Duplex): void {
+    this.#open.add(connection)
+    connection.once('close', () => this.#open.delete(connection))
+  }
+
+  /** Learns from the server when a connection is used. */
+  follow(server: Server): void {
+    server.on('request', ({ socket }: { readonly socket: Socket }, response) => {
+      const connection = carrierOf(socket)
+      this.#count(connection, 1)
+      response.once('close', () => {
+        this.#count(connection, -1)
+        if (this.#open.delete(connection)) this.#open.add(connection)
+      })
+    })
+  }
+
+  #count(connection: Duplex, more: number): void {
+    this.#unanswered.set(connection, (this.#unanswered.get(connection) ?? 0) + more)
+  }
+
+  /** Closes the connection that has been idle for the longest time. False if there is none. */
+  closeIdle(): boolean {
+    const idle = this.#open.values().find((connection) => (this.#unanswered.get(connection) ?? 0) === 0)
+    idle?.destroy()
+    return idle !== undefined && this.#open.delete(idle)
+  }
+
+  /** Closes all connections. */
+  [Symbol.dispose](): void {
+    for (const connection of this.#open) connection.destroy()
+  }
+}

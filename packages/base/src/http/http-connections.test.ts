@@ -1,0 +1,121 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { deferred } from '../deferred.ts'
+import { NodeNetwork } from '../network/node-network.ts'
+import { HttpConnections } from './http-connections.ts'
+import type { HttpAnswer, NodeHttpOptions } from './http-server.ts'
+
+const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
+
+/** A listener that reads the first bytes of each connection, and then gives it away. */
+async function open(options: NodeHttpOptions) {
+  const http = await HttpConnections.open(options)
+  const closed = deferred<void>()
+  const listening = await new NodeNetwork().listen({
+    host: '127.0.0.1',
+    port: 0,
+    accept: (connection) => {
+      connection.handlers = {
+        onClose: () => {},
+        onData: (bytes) => {
+          connection.pause()
+          http.take(connection, { begin: Buffer.from(bytes), principal: 'User:ann', closed: () => closed.resolve() })
+        },
+      }
+    },
+  })
+  return {
+    http,
+    port: listening.port,
+    url: `http://127.0.0.1:${listening.port}`,
+    closed: closed.promise,
+    async [Symbol.asyncDispose]() {
+      http[Symbol.dispose]()
+      await listening.stop()
+    },
+  }
+}
+
+test('requests with bodies are answered, several on one connection, and the caller is known', async () => {
+  await using opened = await open({
+    answer: async ({ method, isLocal, remoteAddress, principal, body }) => {
+      return text(`${method} ${isLocal} ${remoteAddress} ${principal} ${(await body(3_000_000))?.length}`)
+    },
+  })
+  for (const body of ['', 'x'.repeat(2_000_000)]) {
+    const reply = await fetch(opened.url, { method: 'POST', body })
+    assert.equal(await reply.text(), `POST true 127.0.0.1 User:ann ${body.length}`)
+  }
+})
+
+test('a stream is not read faster than the client takes it, and ends when the client leaves', async () => {
+  const ended = deferred<number>()
+  async function* endless() {
+    let parts = 0
+    try {
+      for (;;) {
+        parts++
+        yield Buffer.alloc(1_000_000)
+      }
+    } finally {
+      ended.resolve(parts)
+    }
+  }
+  await using opened = await open({ answer: () => text(endless()) })
+  const leave = new AbortController()
+  const reply = await fetch(opened.url, { signal: leave.signal })
+  await reply.body!.getReader().read()
+  leave.abort()
+  assert.ok((await ended.promise) < 50)
+  await opened.closed
+})
+
+test('a client that does not send its headers is cut off', { timeout: 10_000 }, async () => {
+  await using opened = await open({ answer: () => text('never'), headersMsMax: 100 })
+  const client = connect(opened.port, '127.0.0.1')
+  client.write('GET / HTTP/1.1\r\nHost: a\r\n')
+  const [reply] = await once(client, 'data')
+  assert.match(reply.toString(), /^HTTP\/1\.1 408/)
+  await opened.closed
+})
+
+test('the end closes connections in the middle of an answer', { timeout: 10_000 }, async () => {
+  async function* waiting() {
+    yield 'begun'
+    await deferred<void>().promise
+  }
+  const opened = await open({ answer: () => text(waiting()) })
+  const reply = await fetch(opened.url)
+  const reader = reply.body!.getReader()
+  await reader.read()
+  await opened[Symbol.asyncDispose]()
+  await assert.rejects(reader.read())
+  await opened.closed
+})
+
+test('only a connection that waits for no answer makes room for others', { timeout: 10_000 }, async () => {
+  const [asked, held] = [deferred<void>(), deferred<void>()]
+  await using opened = await open({
+    answer: async ({ url }) => {
+      if (url === '/slow') {
+        asked.resolve()
+        await held.promise
+      }
+      return text('well')
+    },
+  })
+  const slow = connect(opened.port, '127.0.0.1').setEncoding('utf8')
+  slow.write('GET / HTTP/1.1\r\nHost: a\r\n\r\nGET /slow HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')
+  await asked.promise
+  assert.equal(opened.http.closeIdle(), false)
+  const idle = connect(opened.port, '127.0.0.1').resume()
+  idle.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
+  await once(idle, 'data')
+  while (!opened.http.closeIdle()) await new Promise((resolve) => setImmediate(resolve))
+  await once(idle, 'close')
+  held.resolve()
+  const answers = (await slow.toArray()).join('')
+  assert.equal(answers.split('\r\n\r\nwell').length, 3, answers)
+})

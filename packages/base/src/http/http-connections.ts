@@ -1,0 +1,38 @@
+/** An HTTP server without a port: it answers on connections that a listener for another protocol has accepted. */
+import type { Server } from 'node:http'
+import { ConnectionStream, type ConnectionStreamOptions } from '../network/connection-stream.ts'
+import type { Connection } from '../network/network.ts'
+import { HttpClients } from './http-clients.ts'
+import { type NodeHttpOptions, nodeHttpServer } from './http-server.ts'
+
+export class HttpConnections implements Disposable {
+  readonly #http: Server
+  readonly #clients = new HttpClients()
+
+  private constructor(http: Server) {
+    this.#http = http
+    this.#clients.follow(http)
+  }
+
+  static async open(options: NodeHttpOptions): Promise<HttpConnections> {
+    return new HttpConnections(await nodeHttpServer(options))
+  }
+
+  /** The owner before has paused the connection. */
+  take(connection: Connection, options: ConnectionStreamOptions): void {
+    const stream = new ConnectionStream(connection, options)
+    this.#clients.add(stream)
+    this.#http.emit('connection', stream)
+  }
+
+  /** Closes the connection that has been idle for the longest time. False if there is none. */
+  closeIdle(): boolean {
+    return this.#clients.closeIdle()
+  }
+
+  /** Closes all connections. */
+  [Symbol.dispose](): void {
+    this.#http.close()
+    this.#clients[Symbol.dispose]()
+  }
+}

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { createServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { deferred } from '../deferred.ts'
+import { NetworkError } from '../network/network.ts'
+import { selfSigned, testClientTls } from '../testing/certificates.ts'
+import { httpRequest } from './http-request.ts'
+import { type HttpAnswer, HttpServer } from './http-server.ts'
+import { ProviderUrlError, providerUrl } from './provider-url.ts'
+
+const serve = (answer: HttpAnswer) => HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => answer })
+const plain = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
+
+test('the status and the text of an answer are returned, also those of a refusal', async () => {
+  for (const expected of [plain(200, 'käse'), plain(503, 'later')]) {
+    await using server = await serve(expected)
+    const { status, body } = await httpRequest({ url: new URL(`http://127.0.0.1:${server.port}/keys`) })
+    assert.deepEqual([status, body], [expected.status, expected.body])
+  }
+})
+
+test('a failure names the address, without what may be secret in it', async () => {
+  await using server = await serve(plain(200, 'x'.repeat(1_048_577)))
+  const url = new URL(`http://user:hush@127.0.0.1:${server.port}/keys?token=hush`)
+  await assert.rejects(httpRequest({ url }), (error: Error) => {
+    assert.ok(error instanceof NetworkError)
+    assert.equal(
+      error.message,
+      `Cannot ask http://127.0.0.1:${server.port}/keys: its answer has more than 1048576 bytes`,
+    )
+    return true
+  })
+})
+
+test('an address with a password that cannot be decoded is a failure like others', async () => {
+  const url = new URL('http://user:100%hush@127.0.0.1:1/keys')
+  await assert.rejects(httpRequest({ url }), (error: Error) => {
+    return (
+      error instanceof NetworkError && /^Cannot ask http:\/\/127\.0\.0\.1:1\/keys: URI malformed$/.test(error.message)
+    )
+  })
+})
+
+test('a server with TLS is found by its IPv6 address too, and another certificate is refused', async () => {
+  const identity = selfSigned('provider', 'IP:::1')
+  const server = createServer({ key: identity.key, cert: identity.chain }, (_, response) => response.end('keys'))
+  const { promise, resolve } = deferred<void>()
+  server.listen(0, '::1', resolve)
+  await promise
+  const url = new URL(`https://[::1]:${(server.address() as AddressInfo).port}/keys`)
+  try {
+    assert.equal((await httpRequest({ url, tls: testClientTls(identity) })).body, 'keys')
+    await assert.rejects(httpRequest({ url, tls: testClientTls(selfSigned('other')) }), NetworkError)
+    await assert.rejects(httpRequest({ url }), NetworkError)
+  } finally {
+    server.close()
+  }
+})
+
+test('an identity provider is reached by https, or on this machine', () => {
+  for (const text of [
+    'https://a/keys',
+    'file:///etc/keys.json',
+    'http://localhost:1/',
+    'http://127.0.0.1/',
+    'http://[::1]/',
+  ]) {
+    assert.equal(providerUrl(text).href, text)
+  }
+  for (const text of ['http://a/', 'http://127.0.0.1.evil.net/', 'ftp://a/', 'keys.json', '', 'file://host/keys']) {
+    assert.throws(() => providerUrl(text), ProviderUrlError, text)
+  }
+})

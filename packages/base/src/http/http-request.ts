@@ -1,0 +1,78 @@
+/**
+ * A small HTTP client, for the identity providers of logins: one request and its whole answer. It follows no redirects and uses no
+ * proxy, so nothing goes to another server than the one that an operator has named.
+ */
+import type { IncomingMessage } from 'node:http'
+import type { RequestOptions } from 'node:https'
+import { deferred } from '../deferred.ts'
+import { NetworkError, networkError } from '../network/network.ts'
+import type { ClientTls } from '../network/tls/tls-settings.ts'
+
+export interface OutgoingRequest {
+  /** Its protocol is http or https. */
+  readonly url: URL
+  readonly headers?: Readonly<Record<string, string>>
+  /** Sends it with POST. */
+  readonly body?: string
+  /** For https. The public authorities are trusted when left out. */
+  readonly tls?: ClientTls
+}
+
+export interface HttpReply {
+  readonly status: number
+  readonly body: string
+}
+
+/** Rejects with NetworkError. The message has no part of the request except host and path. */
+export type HttpClient = (request: OutgoingRequest) => Promise<HttpReply>
+
+/** For the whole exchange. */
+const TIMEOUT_MS = 10_000
+const REPLY_BYTES_MAX = 1_048_576
+
+export const httpRequest: HttpClient = async (request) => {
+  const { url, headers = {}, body, tls } = request
+  const isSecure = url.protocol === 'https:'
+  const { request: open } = await (isSecure ? import('node:https') : import('node:http'))
+  const options: RequestOptions = {
+    method: body === undefined ? 'GET' : 'POST',
+    headers: { ...headers, ...(body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }) },
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+    ...(isSecure ? { rejectUnauthorized: true } : {}),
+    ...(isSecure && tls !== undefined
+      ? (await import('../network/tls/tls-client.ts')).tlsOptions(tls, hostOf(url))
+      : {}),
+  }
+  const { promise, resolve, reject } = deferred<HttpReply>()
+  try {
+    // Throws at once for an address that Node cannot use.
+    const sent = open(url, options, (reply) => read(reply, resolve, reject))
+    sent.once('error', reject)
+    sent.end(body)
+    return await promise
+  } catch (error) {
+    const what = `Cannot ask ${url.origin}${url.pathname}`
+    const { name, message } = error as Error
+    if (name === 'AbortError') throw new NetworkError(`${what}: ${TIMEOUT_MS} ms passed`, 'ETIMEDOUT', { cause: error })
+    throw error instanceof NetworkError
+      ? new NetworkError(`${what}: ${message}`, error.code)
+      : networkError(what, error as Error)
+  }
+}
+
+/** A URL has an IPv6 address in brackets. */
+function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[(.*)\]$/, '$1')
+}
+
+function read(reply: IncomingMessage, resolve: (reply: HttpReply) => void, reject: (error: Error) => void): void {
+  const parts: Buffer[] = []
+  let bytes = 0
+  reply.on('data', (part: Buffer) => {
+    bytes += part.length
+    if (bytes <= REPLY_BYTES_MAX) parts.push(part)
+    else reply.destroy(new NetworkError(`its answer has more than ${REPLY_BYTES_MAX} bytes`, 'EMSGSIZE'))
+  })
+  reply.once('error', reject)
+  reply.once('end', () => resolve({ status: reply.statusCode!, body: Buffer.concat(parts).toString('utf8') }))
+}

@@ -1,0 +1,288 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { get } from 'node:https'
+import { connect } from 'node:net'
+import { test } from 'node:test'
+import { aborted, deferred } from '../deferred.ts'
+import { selfSigned, testServerTls } from '../testing/certificates.ts'
+import { FakeTime } from '../testing/fake-time.ts'
+import { type HttpAnswer, type HttpHandler, HttpServer, WAITING_REQUESTS_MAX } from './http-server.ts'
+import { STANDSTILL_MS } from './http-server-answer.ts'
+import { isTooSlow } from './http-server-body.ts'
+
+const text = (body: HttpAnswer['body'], status = 200): HttpAnswer => ({ status, contentType: 'text/plain', body })
+
+async function open(answer: HttpHandler) {
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer })
+  const ask = (path: string, init: RequestInit = {}) => fetch(`http://127.0.0.1:${server.port}${path}`, init)
+  return { server, ask, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
+}
+
+test('a server that nobody has asked ends', async () => {
+  await using _ = await open(() => text('never'))
+})
+
+test('an answer has status, headers and the whole body; the request has its parts', async () => {
+  await using opened = await open(async ({ method, url, headers, isLocal, body }) => {
+    const sent = await body(5)
+    const what = JSON.stringify([method, url, headers['x-a'], isLocal, sent && Buffer.from(sent).toString()])
+    return { ...text(what, 201), headers: { 'x-b': 'two' } }
+  })
+  const reply = await opened.ask('/p?q=1', { method: 'POST', headers: { 'X-A': 'one' }, body: 'three' })
+  assert.deepEqual([reply.status, reply.headers.get('x-b')], [201, 'two'])
+  assert.deepEqual(await reply.json(), ['POST', '/p?q=1', 'one', true, 'three'])
+  const long = await opened.ask('/', { method: 'POST', body: 'sixsix' })
+  assert.deepEqual(await long.json(), ['POST', '/', null, true, null])
+})
+
+test('an answer that can have no content has no length either', async () => {
+  await using opened = await open(({ url }) => text('', Number(url.slice(1))))
+  for (const [status, length] of [
+    [200, '0'],
+    [204, null],
+    [304, null],
+  ] as const) {
+    const reply = await opened.ask(`/${status}`)
+    assert.deepEqual([reply.status, reply.headers.get('content-length')], [status, length])
+  }
+})
+
+/** Sends texts on one connection, and takes what comes back. */
+async function talk(port: number) {
+  const socket = connect(port, '127.0.0.1')
+  await once(socket, 'connect')
+  let heard = ''
+  socket.setEncoding('utf8').on('data', (part) => {
+    heard += part
+    socket.emit('heard')
+  })
+  const hear = async (wanted: string): Promise<void> => {
+    while (!heard.includes(wanted)) await once(socket, 'heard')
+  }
+  return { socket, hear, [Symbol.dispose]: () => void socket.destroy() }
+}
+
+test('a body that is too long is taken to its end, and the next request on the connection is answered', async () => {
+  await using opened = await open(async ({ url, body }) =>
+    text(`${url} ${(await body(10)) === null ? 'too long' : 'ok'};`),
+  )
+  using client = await talk(opened.server.port)
+  const size = 3_000_000
+  client.socket.write(`POST /1 HTTP/1.1\r\nHost: a\r\nContent-Length: ${size}\r\n\r\n${'x'.repeat(size / 2)}`)
+  await client.hear('/1 too long;')
+  client.socket.write(`${'x'.repeat(size / 2)}GET /2 HTTP/1.1\r\nHost: a\r\n\r\n`)
+  await client.hear('/2 ok;')
+})
+
+test('a body that stands still is refused', async () => {
+  const time = new FakeTime()
+  const answer: HttpHandler = async ({ body }) => text(`${(await body(1_000_000))?.length}`)
+  const clocks = { clock: time, timers: time }
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer, time: clocks })
+  using client = await talk(server.port)
+  client.socket.write('POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n')
+  await client.hear('100 Continue')
+  const closed = once(client.socket, 'close')
+  await time.advance(12_000)
+  await client.hear('408 Request Timeout')
+  await closed
+})
+
+test('a body may take as long as a slow line needs', () => {
+  const rows = [
+    [9_000, 0, false],
+    [30_000, 900_000, false],
+    [30_000, 30_000, true],
+    [12_000, 1, true],
+  ] as const
+  for (const [elapsedMs, bytes, expected] of rows) assert.equal(isTooSlow(bytes, elapsedMs), expected)
+})
+
+test('a connection that would take one of the last file descriptors is closed', async () => {
+  let filesMax = 20
+  const answer: HttpHandler = () => text('hello')
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer, filesMax: () => filesMax })
+  const ask = async () => await (await fetch(`http://127.0.0.1:${server.port}/`)).text()
+  await assert.rejects(ask())
+  filesMax = 1_000_000
+  assert.equal(await ask(), 'hello')
+})
+
+test('many idle connections take few of the files, and keep nobody out', async () => {
+  const filesMax = 800
+  const asked = deferred<void>()
+  const held = deferred<void>()
+  const answer: HttpHandler = async ({ url }) => {
+    if (url !== '/slow') return text('well')
+    asked.resolve()
+    await held.promise
+    return text('at last')
+  }
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer, filesMax: () => filesMax })
+  const url = `http://127.0.0.1:${server.port}`
+  const slow = fetch(`${url}/slow`)
+  await asked.promise
+  const idle = await Promise.all(Array.from({ length: filesMax / 8 + 20 }, async () => await talk(server.port)))
+  assert.equal(await (await fetch(url)).text(), 'well')
+  const areClosed = idle.slice(0, 20).map(async ({ socket }) => socket.closed || (await once(socket, 'close')))
+  await Promise.all(areClosed)
+  held.resolve()
+  assert.equal(await (await slow).text(), 'at last', 'It was the oldest connection, but not idle')
+  for (const { socket } of idle) socket.destroy()
+})
+
+test('a client that has closed its side after the request gets the answer', async () => {
+  await using opened = await open(async ({ url }) => {
+    await new Promise((resolve) => setImmediate(resolve))
+    return text(`late ${url}`)
+  })
+  for (const path of ['/first', '/second']) {
+    using client = await talk(opened.server.port)
+    client.socket.end(`GET ${path} HTTP/1.0\r\n\r\n`)
+    await client.hear(`late ${path}`)
+  }
+})
+
+test('several first connections at the same time are all answered', async () => {
+  await using opened = await open(({ url }) => text(url))
+  const replies = await Promise.all(['/1', '/2', '/3'].map(async (path) => await (await opened.ask(path)).text()))
+  assert.deepEqual(replies, ['/1', '/2', '/3'])
+})
+
+test('of the requests that a client sends at once, one is at work at a time', async () => {
+  let [atWork, most] = [0, 0]
+  await using opened = await open(async ({ url, body }) => {
+    most = Math.max(most, ++atWork)
+    const sent = await body(10)
+    await new Promise((resolve) => setImmediate(resolve))
+    atWork--
+    return text(`${url}${sent};`)
+  })
+  using client = await talk(opened.server.port)
+  const post = (path: string): string => `POST ${path} HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nbody`
+  client.socket.write(`${post('/1')}GET /2 HTTP/1.1\r\nHost: a\r\n\r\n${post('/3')}`)
+  for (const heard of ['/1body;', '/2;', '/3body;']) await client.hear(heard)
+  assert.equal(most, 1)
+  using flood = await talk(opened.server.port)
+  const closed = once(flood.socket, 'close')
+  flood.socket.on('error', () => {}).write('GET / HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(WAITING_REQUESTS_MAX + 2))
+  await closed
+})
+
+test('a stream is not read faster than the client takes it, and ends when the client leaves', async () => {
+  const ended = deferred<number>()
+  async function* endless() {
+    let parts = 0
+    try {
+      for (;;) {
+        parts++
+        yield Buffer.alloc(1_000_000)
+      }
+    } finally {
+      ended.resolve(parts)
+    }
+  }
+  await using opened = await open(() => text(endless()))
+  const leave = new AbortController()
+  const reply = await opened.ask('/', { signal: leave.signal })
+  await reply.body!.getReader().read()
+  leave.abort()
+  assert.ok((await ended.promise) < 50)
+})
+
+test('a client that stands still in the middle of an answer is closed, and one that reads is not', async () => {
+  const time = new FakeTime()
+  const asked = deferred<AbortSignal>()
+  const answer: HttpHandler = ({ gone }) => {
+    asked.resolve(gone)
+    return text(Buffer.alloc(100_000_000))
+  }
+  const options = { host: '127.0.0.1', port: 0, answer, time: { clock: time, timers: time } }
+  await using server = await HttpServer.listen(options)
+  const client = connect(server.port, '127.0.0.1').pause()
+  client.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
+  const gone = await asked.promise
+  const read = async (bytes: number): Promise<void> => {
+    for (const from = client.bytesRead; client.bytesRead - from < bytes; ) {
+      client.resume()
+      await once(client, 'data')
+      client.pause()
+    }
+  }
+  // More than the buffers of both sides hold.
+  for (let looks = 0; looks < 4; looks++) {
+    await read(15_000_000)
+    time.advance(STANDSTILL_MS)
+  }
+  assert.equal(gone.aborted, false)
+  // The kernels still move what is in their buffers.
+  while (!gone.aborted) {
+    time.advance(STANDSTILL_MS)
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+  client.destroy()
+})
+
+test('a handler that waits learns that the client has left', async () => {
+  const left = deferred<void>()
+  const asked = deferred<void>()
+  await using opened = await open(async ({ gone }) => {
+    asked.resolve()
+    await aborted(gone)
+    left.resolve()
+    return text('late')
+  })
+  const leave = new AbortController()
+  const reply = opened.ask('/', { signal: leave.signal }).catch(() => null)
+  await asked.promise
+  leave.abort()
+  await Promise.all([left.promise, reply])
+})
+
+test('a handler that throws gives status 500, and a stream that throws a broken answer', async () => {
+  async function* broken() {
+    yield 'begin'
+    throw new Error('planted')
+  }
+  await using opened = await open(({ url }) => {
+    if (url === '/stream') return text(broken())
+    throw new Error('planted')
+  })
+  assert.equal((await opened.ask('/')).status, 500)
+  await assert.rejects(async () => await (await opened.ask('/stream')).text())
+})
+
+test('with TLS the next connection gets a changed certificate, and a request without TLS gets no answer', async () => {
+  const [first, second] = [selfSigned('first'), selfSigned('second')]
+  let tls = testServerTls(first)
+  const answer: HttpHandler = async ({ isLocal, body }) => text(`${isLocal} ${await body(9)}`)
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer, tls: () => tls })
+  const ask = async (ca: string): Promise<string> => await askWithTls(server.port, ca)
+  const asked = await Promise.all([ask(first.chain), ask(first.chain)])
+  assert.deepEqual(asked, ['true ', 'true '])
+  tls = testServerTls(second)
+  assert.equal(await ask(second.chain), 'true ')
+  await assert.rejects(ask(first.chain), { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' })
+  await assert.rejects(fetch(`http://127.0.0.1:${server.port}/`))
+})
+
+test('a connection that says nothing does not hold up the end of a server with TLS', { timeout: 5_000 }, async () => {
+  const identity = selfSigned('silent')
+  const tls = testServerTls(identity)
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => text('hello'), tls: () => tls })
+  const silent = connect(server.port, '127.0.0.1')
+  await once(silent, 'connect')
+  // The server accepts connections in their order.
+  assert.equal(await askWithTls(server.port, identity.chain), 'hello')
+  const closed = once(silent, 'close')
+  await server[Symbol.asyncDispose]()
+  await closed
+})
+
+async function askWithTls(port: number, ca: string): Promise<string> {
+  const { promise, resolve, reject } = deferred<string>()
+  get({ host: '127.0.0.1', port, ca, agent: false }, (reply) => {
+    reply.setEncoding('utf8').on('data', resolve)
+  }).on('error', reject)
+  return await promise
+}

@@ -1,0 +1,5 @@
+/** HTTP clients and servers on the network port. */
+export { HttpConnections } from './http-connections.ts'
+export { type HttpClient, type HttpReply, httpRequest, type OutgoingRequest } from './http-request.ts'
+export { type HttpAnswer, type HttpHandler, type HttpRequest, HttpServer } from './http-server.ts'
+export { ProviderUrlError, providerUrl } from './provider-url.ts'

@@ -1,0 +1,116 @@
+/**
+ * Owns the list of a broker's background tasks, and which of them are failing. A task reports through its logger: a warning or error
+ * with the fields of `taskFields` is a failure, and a line of a lower level with the same fields is its recovery. So the log, the
+ * metric, `ottla top` and the console show the same failures.
+ */
+
+import type { Clock } from '../time/clock.ts'
+import type { LogFields, Logger } from './logger.ts'
+
+const MINUTE_MS = 60_000
+const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
+
+/** How long a failure is shown after its last report, in ms. A task that logs each failed retry needs no report of its recovery. */
+const SHOWN_MS = {
+  'certificate-reload': UNTIL_RECOVERY,
+  'coordinator-load': 15 * MINUTE_MS,
+  'dead-letters': 15 * MINUTE_MS,
+  'diskless-cache': UNTIL_RECOVERY,
+  'file-deletion': 15 * MINUTE_MS,
+  'internal-topics': MINUTE_MS,
+  journal: 5 * MINUTE_MS,
+  link: UNTIL_RECOVERY,
+  'log-cleaner': 5 * MINUTE_MS,
+  'log-retention': 15 * MINUTE_MS,
+  'metadata-compaction': 15 * MINUTE_MS,
+  'oauth-keys': UNTIL_RECOVERY,
+  'object-deletion': 15 * MINUTE_MS,
+  'object-store': 5 * MINUTE_MS,
+  'object-store-lease': UNTIL_RECOVERY,
+  replication: MINUTE_MS,
+  'share-groups': 15 * MINUTE_MS,
+  'uncleanable-log': UNTIL_RECOVERY,
+} as const
+
+export type TaskName = keyof typeof SHOWN_MS
+
+export const TASK_NAMES = Object.keys(SHOWN_MS) as readonly TaskName[]
+
+/** Shown for each task. The metric stays at this value, and further failures appear when earlier ones end. */
+export const FAILURES_MAX = 100
+
+export interface TaskFailure {
+  readonly task: TaskName
+  /** What the task has failed for, such as a link or a listener. Empty if the task fails as a whole. */
+  readonly subject: string
+  /** The message of the log line, with its cause. */
+  readonly message: string
+  readonly durationMs: number
+}
+
+interface Reported {
+  readonly message: string
+  readonly firstMs: number
+  readonly lastMs: number
+}
+
+export function taskFields(task: TaskName, subject = ''): LogFields {
+  return subject === '' ? { task } : { task, subject }
+}
+
+export class TaskHealth {
+  readonly #clock: Clock
+  /** A subject is something that the broker holds or copies, such as a partition or a group. That bounds their number. */
+  readonly #failing = new Map<string, Map<string, Reported>>(TASK_NAMES.map((task) => [task, new Map()]))
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** A logger that writes to `logger`, and records the reports of tasks. */
+  observing(logger: Logger, inherited: LogFields = {}): Logger {
+    const at = (level: 'debug' | 'info' | 'warn' | 'error') => (message: string, fields?: LogFields) => {
+      if (fields?.task !== undefined) {
+        this.#record(level === 'warn' || level === 'error' ? message : null, { ...inherited, ...fields })
+      }
+      logger[level](message, fields)
+    }
+    const child = (fields: LogFields) => this.observing(logger.child(fields), { ...inherited, ...fields })
+    return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
+  }
+
+  failures(): TaskFailure[] {
+    const nowMs = this.#clock.monotonicMs()
+    return TASK_NAMES.flatMap((task) =>
+      Array.from(this.#current(task).entries().take(FAILURES_MAX), ([subject, { message, firstMs }]) => {
+        return { task, subject, message, durationMs: Math.round(nowMs - firstMs) }
+      }),
+    )
+  }
+
+  /** Without a message, the task has recovered. */
+  #record(message: string | null, fields: LogFields): void {
+    if (!this.#failing.has(fields.task as string)) return
+    const failing = this.#current(fields.task as TaskName)
+    const subject = String(fields.subject ?? '')
+    if (message === null) return void failing.delete(subject)
+    const known = failing.get(subject)
+    const lastMs = this.#clock.monotonicMs()
+    failing.set(subject, { message: withDetails(message, fields), firstMs: known?.firstMs ?? lastMs, lastMs })
+  }
+
+  #current(task: TaskName): Map<string, Reported> {
+    const failing = this.#failing.get(task)!
+    if (SHOWN_MS[task] === UNTIL_RECOVERY) return failing
+    const oldestMs = this.#clock.monotonicMs() - SHOWN_MS[task]
+    for (const [subject, { lastMs }] of failing) if (lastMs < oldestMs) failing.delete(subject)
+    return failing
+  }
+}
+
+function withDetails(message: string, { topic, partition, error, reason }: LogFields): string {
+  const place = topic === undefined ? undefined : [topic, partition].filter((part) => part !== undefined).join('-')
+  const cause = error instanceof Error ? error.message : (error ?? reason)
+  const details = [place, cause].filter((part) => typeof part === 'string')
+  return details.length === 0 ? message : `${message} (${details.join(': ')})`
+}

@@ -1,0 +1,31 @@
+/** Figures of this process that monitoring systems know by name. */
+import fs from 'node:fs'
+import { openFilesMax } from '../process/process-limits.ts'
+import { systemClock } from '../time/clock.ts'
+
+export interface ProcessFigures {
+  readonly cpuSeconds: number
+  /** Since 1970. */
+  readonly startSeconds: number
+  /** -1 if the system does not tell. */
+  readonly openFiles: number
+  readonly openFilesMax: number
+}
+
+export function processFigures(): ProcessFigures {
+  const { user, system } = process.cpuUsage()
+  return {
+    cpuSeconds: (user + system) / 1e6,
+    startSeconds: Math.round(systemClock.wallMs() / 1000 - process.uptime()),
+    openFiles: openFiles(),
+    openFilesMax: openFilesMax(),
+  }
+}
+
+function openFiles(): number {
+  try {
+    return fs.readdirSync('/proc/self/fd').length
+  } catch {
+    return -1
+  }
+}

@@ -1,0 +1,58 @@
+/** Writes metrics in Prometheus' text format (version 0.0.4). */
+import type { Histogram } from '../counters.ts'
+
+export type Labels = Readonly<Record<string, string>>
+export type Sample = readonly [labels: Labels, value: number]
+
+/** One value, or one for each of several labels. */
+type Values = number | Iterable<Sample>
+
+export function gauge(name: string, help: string, values: Values): string {
+  return family(name, 'gauge', help, values)
+}
+
+export function counter(name: string, help: string, values: Values): string {
+  return family(name, 'counter', help, values)
+}
+
+export function family(name: string, type: 'counter' | 'gauge' | 'summary', help: string, values: Values): string {
+  const samples: Iterable<Sample> = typeof values === 'number' ? [[{}, values]] : values
+  return head(name, type, help) + Array.from(samples, ([labels, value]) => line(name, labels, value)).join('')
+}
+
+export function head(name: string, type: string, help: string): string {
+  return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`
+}
+
+export function line(name: string, labels: Labels, value: number): string {
+  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`)
+  return `${name}${pairs.length > 0 ? `{${pairs.join(',')}}` : ''} ${value}\n`
+}
+
+/** The lines of one histogram. `bounds` are in the unit of the histogram; `scale` makes the unit of the metric from it. */
+export function histogramLines(
+  name: string,
+  labels: Labels,
+  { histogram, bounds, scale = 1 }: { histogram: Histogram; bounds: readonly number[]; scale?: number },
+): string {
+  const buckets = bounds.map((bound) =>
+    line(`${name}_bucket`, { ...labels, le: String(bound * scale) }, countUpTo(histogram, bound)),
+  )
+  return [
+    ...buckets,
+    line(`${name}_bucket`, { ...labels, le: '+Inf' }, histogram.count),
+    line(`${name}_sum`, labels, histogram.sum * scale),
+    line(`${name}_count`, labels, histogram.count),
+  ].join('')
+}
+
+function countUpTo(histogram: Histogram, bound: number): number {
+  let sum = 0
+  for (const { end, count } of histogram.buckets()) if (end <= bound) sum += count
+  return sum
+}
+
+/** Names of groups may have any character. */
+export function escaped(text: string): string {
+  return /["\\\n]/.test(text) ? text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n') : text
+}

@@ -1,0 +1,14 @@
+/** The network port, with its implementations on sockets and in memory. */
+export { listenAddress } from './listen-address.ts'
+export { MemoryNetwork } from './memory-network.ts'
+export {
+  type Connection,
+  type ConnectionHandlers,
+  type ConnectOptions,
+  HandshakeError,
+  type Listening,
+  type ListenOptions,
+  type Network,
+  NetworkError,
+} from './network.ts'
+export { NodeNetwork } from './node-network.ts'

@@ -1,0 +1,6 @@
+/** TLS on the network port, and Kafka's `ssl.*` settings. */
+export { type DerValue, derValues, objectIdentifier } from './der.ts'
+export { clientTls, refusalOfItself, serverTls, TlsSettingsError, type TlsSources } from './kafka-tls.ts'
+export { refusalOf } from './secure-context.ts'
+export { securedNetwork } from './secured-network.ts'
+export type { ClientTls, ServerTls, TlsIdentity } from './tls-settings.ts'

@@ -1,0 +1,127 @@
+/** Where the credentials of a bucket come from. All services of AWS are small servers on 127.0.0.1. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, afterEach, type TestContext, test } from 'node:test'
+import { placeOf, useKeys, useVariables } from '../../testing/s3-fixture.ts'
+import { S3Server } from '../../testing/s3-server.ts'
+import type { S3Place } from './s3-client.ts'
+import { S3ObjectStore } from './s3-store.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'ottla-credentials-'))
+after(() => rmSync(folder, { recursive: true, force: true }))
+afterEach(useKeys)
+
+function file(name: string, content: string): string {
+  const path = join(folder, name)
+  writeFileSync(path, content)
+  return path
+}
+
+async function service(t: TestContext, answer: RequestListener): Promise<string> {
+  const server = createServer(answer).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.after(() => {
+    server.close()
+    server.closeAllConnections()
+  })
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** What a request is signed with: `KEY/DATE/REGION/…`. */
+async function signedWith(server: S3Server, options: Partial<S3Place> = {}): Promise<string[]> {
+  await using store = await S3ObjectStore.open(placeOf(server, options))
+  await store.list('')
+  return /Credential=([^,]+)/.exec(server.requests[0]!.headers.authorization!)![1]!.split('/')
+}
+
+async function keyUsed(): Promise<string> {
+  await using server = await S3Server.start()
+  return (await signedWith(server))[0]!
+}
+
+const SOON = new Date(Date.now() + 3_600_000).toISOString()
+const ROLE = { AccessKeyId: 'of-role', SecretAccessKey: 'secret', Token: 'token', Expiration: SOON }
+
+test('from the environment', async () => {
+  useVariables({ AWS_ACCESS_KEY_ID: 'of-environment', AWS_SECRET_ACCESS_KEY: 'secret' })
+  assert.equal(await keyUsed(), 'of-environment')
+})
+
+test('from a profile of the files of AWS', async () => {
+  const content =
+    '[default]\naws_access_key_id=no\naws_secret_access_key=no\n[a]\naws_access_key_id=of-file\naws_secret_access_key=x\n'
+  useVariables({ AWS_SHARED_CREDENTIALS_FILE: file('credentials', content), AWS_PROFILE: 'a' })
+  assert.equal(await keyUsed(), 'of-file')
+})
+
+test('from a web identity, as in Kubernetes', async (t) => {
+  let body = ''
+  const url = await service(t, async (request, response) => {
+    for await (const chunk of request) body += chunk
+    const { AccessKeyId, SecretAccessKey, Token, Expiration } = ROLE
+    const keys = `<AccessKeyId>${AccessKeyId}</AccessKeyId><SecretAccessKey>${SecretAccessKey}</SecretAccessKey>`
+    const rest = `<SessionToken>${Token}</SessionToken><Expiration>${Expiration}</Expiration>`
+    const result = `<AssumeRoleWithWebIdentityResult><Credentials>${keys}${rest}</Credentials></AssumeRoleWithWebIdentityResult>`
+    response.setHeader('content-type', 'text/xml')
+    response.end(`<AssumeRoleWithWebIdentityResponse>${result}</AssumeRoleWithWebIdentityResponse>`)
+  })
+  useVariables({
+    AWS_ENDPOINT_URL_STS: url,
+    AWS_REGION: 'eu-west-1',
+    AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/ottla',
+    AWS_WEB_IDENTITY_TOKEN_FILE: file('token', 'identity'),
+  })
+  assert.equal(await keyUsed(), 'of-role')
+  assert.match(body, /WebIdentityToken=identity/)
+})
+
+test('from the role of a container', async (t) => {
+  const url = await service(t, (_request, response) => void response.end(JSON.stringify(ROLE)))
+  useVariables({ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/role` })
+  assert.equal(await keyUsed(), 'of-role')
+})
+
+test('from the role of an instance', async (t) => {
+  const url = await service(t, ({ url, headers }, response) => {
+    if (url === '/latest/api/token') return void response.end('token')
+    assert.equal(headers['x-aws-ec2-metadata-token'], 'token')
+    response.end(url!.endsWith('/ottla') ? JSON.stringify({ Code: 'Success', ...ROLE }) : 'ottla')
+  })
+  useVariables({ AWS_EC2_METADATA_DISABLED: 'false', AWS_EC2_METADATA_SERVICE_ENDPOINT: url })
+  assert.equal(await keyUsed(), 'of-role')
+})
+
+test('region and endpoint may come from the environment, too', async () => {
+  await using server = await S3Server.start()
+  const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret', AWS_ENDPOINT_URL_S3: server.endpoint }
+  useVariables({ ...keys, AWS_REGION: 'eu-west-1' })
+  assert.equal((await signedWith(server, { endpoint: null }))[2], 'eu-west-1')
+  useVariables(keys)
+  await assert.rejects(signedWith(server, { endpoint: null }), {
+    name: 'ObjectStoreError',
+    message: /Region is missing/,
+  })
+})
+
+test('with an endpoint, the region is that of the option, of AWS_REGION, or us-east-1', async () => {
+  const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' }
+  for (const [region, variables, expected] of [
+    ['garage', { AWS_REGION: 'eu-west-1' }, 'garage'],
+    [null, { AWS_REGION: 'eu-west-1' }, 'eu-west-1'],
+    [null, {}, 'us-east-1'],
+  ] as const) {
+    await using server = await S3Server.start()
+    useVariables({ ...keys, ...variables })
+    assert.equal((await signedWith(server, { region }))[2], expected)
+  }
+})
+
+test('without credentials, the error says so', async () => {
+  useVariables({})
+  await assert.rejects(keyUsed(), { name: 'ObjectStoreError', message: /Could not load credentials/ })
+})

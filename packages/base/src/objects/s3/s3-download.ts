@@ -1,0 +1,106 @@
+/** Reads a part of one object of a bucket. If a connection ends within the answer, it asks for the rest of the same version. */
+import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
+import { freeBuffer } from '../../free-buffer.ts'
+import { systemRandom } from '../../random.ts'
+import { systemTimers } from '../../time/node-timers.ts'
+import { type ObjectPart, type ObjectRange, ObjectStoreError } from '../object-store.ts'
+import type { S3Library } from './s3-client.ts'
+import { failureOf, isNamed } from './s3-failure.ts'
+import { versionOf } from './s3-upload.ts'
+
+/** Of answers that were cut off. The client itself repeats requests that have failed. */
+const ATTEMPTS_MAX = 5
+const PAUSE_MS_MAX = 200
+
+export interface DownloadOptions {
+  readonly library: S3Library
+  readonly client: S3Client
+  readonly object: { readonly Bucket: string; readonly Key: string }
+  readonly range: ObjectRange
+  readonly signal: AbortSignal
+}
+
+/** What is known since the first answer. */
+interface Progress extends ObjectPart {
+  readBytes: number
+}
+
+export class S3Download {
+  readonly #options: DownloadOptions
+  #progress: Progress | null = null
+
+  constructor(options: DownloadOptions) {
+    this.#options = options
+  }
+
+  async run(): Promise<ObjectPart> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const { content, size, version } = await this.#readOn()
+        return { content, size, version }
+      } catch (error) {
+        const isBehindEnd = isNamed(error, 'InvalidRange')
+        if (isBehindEnd && this.#progress === null) return await this.#behindEnd()
+        // The next answer begins again, with the new version.
+        const isReplaced = this.#progress !== null && (isBehindEnd || failureOf(error) === 'precondition-failed')
+        if (isReplaced) this.#progress = null
+        const isCut = isReplaced || error instanceof CutAnswer
+        if (!isCut || attempt === ATTEMPTS_MAX) throw error
+        await systemTimers.sleep(systemRandom.below(PAUSE_MS_MAX * attempt), { signal: this.#options.signal })
+      }
+    }
+  }
+
+  async #readOn(): Promise<ObjectPart> {
+    const { library, client, object, range, signal } = this.#options
+    const { position, bytesMax } = range
+    const start = position + (this.#progress?.readBytes ?? 0)
+    const command = new library.GetObjectCommand({
+      ...object,
+      Range: `bytes=${start}-${position + bytesMax - 1}`,
+      ...(this.#progress === null ? {} : { IfMatch: this.#progress.version }),
+    })
+    const answer = await client.send(command, { abortSignal: signal })
+    this.#progress ??= this.#begin(answer)
+    await fill(this.#progress, answer)
+    return this.#progress
+  }
+
+  #begin(answer: GetObjectCommandOutput): Progress {
+    const { position, bytesMax } = this.#options.range
+    const size = sizeOf(answer, position)
+    const content = Buffer.allocUnsafeSlow(Math.max(0, Math.min(bytesMax, size - position)))
+    return { content, size, version: versionOf(answer.ETag), readBytes: 0 }
+  }
+
+  async #behindEnd(): Promise<ObjectPart> {
+    const { library, client, object, signal } = this.#options
+    const found = await client.send(new library.HeadObjectCommand(object), { abortSignal: signal })
+    return { content: Buffer.alloc(0), size: found.ContentLength ?? 0, version: versionOf(found.ETag) }
+  }
+}
+
+/** A store may ignore the range of an empty object. */
+function sizeOf({ ContentRange, ContentLength }: GetObjectCommandOutput, position: number): number {
+  const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(ContentRange ?? '') ?? []
+  if (ContentRange === undefined && ContentLength === 0) return 0
+  if (Number(start) === position) return Number(size)
+  throw new ObjectStoreError('The store does not answer with the part of the object that was asked for', 'denied')
+}
+
+class CutAnswer extends Error {}
+
+async function fill(progress: Progress, { Body }: GetObjectCommandOutput): Promise<void> {
+  const { content } = progress
+  try {
+    for await (const chunk of Body as AsyncIterable<Buffer>) {
+      content.set(chunk.subarray(0, content.length - progress.readBytes), progress.readBytes)
+      progress.readBytes = Math.min(content.length, progress.readBytes + chunk.length)
+      // Nothing else has a view of it then.
+      if (chunk.length === chunk.buffer.byteLength) freeBuffer(chunk)
+    }
+  } catch (error) {
+    throw new CutAnswer(`the answer was cut off: ${(error as Error).message}`, { cause: error })
+  }
+  if (progress.readBytes < content.length) throw new CutAnswer('the answer was cut off')
+}

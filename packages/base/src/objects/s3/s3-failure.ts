@@ -1,0 +1,48 @@
+/** Tells by an error of AWS's client what has become of a request. */
+import type { ObjectFailure } from '../object-store.ts'
+
+interface S3Error {
+  readonly name: string
+  readonly message: string
+  readonly code?: unknown
+  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number }
+}
+
+/** Not the fault of an operator, although their status is one of those. */
+const PASSING = new Set([
+  ...['RequestTimeout', 'RequestTimeTooSkewed', 'ExpiredToken', 'TokenRefreshRequired', 'OperationAborted'],
+  ...['ConditionalRequestConflict', 'NoSuchUpload', 'InvalidPart'],
+])
+
+/** Of Ceph, MinIO and others. S3 itself is never full. */
+const FULL = /(?:QuotaExceeded|StorageFull)$/
+const INSUFFICIENT_STORAGE = 507
+
+export function failureOf(error: unknown): ObjectFailure {
+  const { name, $metadata } = error as S3Error
+  const status = $metadata?.httpStatusCode ?? 0
+  // A status alone can come from a proxy.
+  if (name === 'NoSuchKey') return 'absent'
+  if (name === 'PreconditionFailed' || status === 412) return 'precondition-failed'
+  if (FULL.test(name) || status === INSUFFICIENT_STORAGE) return 'full'
+  if (PASSING.has(name) || status === 408 || status === 429) return 'unavailable'
+  return status >= 300 && status < 500 ? 'denied' : 'unavailable'
+}
+
+/** Whether an earlier attempt may have been carried out, although its answer did not come. */
+export function wasRepeated(error: unknown): boolean {
+  return ((error as S3Error).$metadata?.attempts ?? 1) > 1
+}
+
+export function isNamed(error: unknown, ...names: readonly string[]): boolean {
+  return names.includes((error as S3Error).name)
+}
+
+/** What a person can read: `AccessDenied: Access Denied (status 403)`. */
+export function reasonOf(error: unknown): string {
+  const { name, message, code, $metadata } = error as S3Error
+  const status = $metadata?.httpStatusCode
+  const isTold = name === 'Error' || name === '' || message.includes(name)
+  const kind = isTold ? (typeof code === 'string' && !message.includes(code) ? `${code}: ` : '') : `${name}: `
+  return `${kind}${message}${status === undefined ? '' : ` (status ${status})`}`
+}

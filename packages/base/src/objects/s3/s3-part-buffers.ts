@@ -1,0 +1,36 @@
+/** The memory for the parts of all uploads. A buffer is taken for one part, first come first served, so no upload waits for a whole other one. */
+import { allocateForReads } from '../../read-memory.ts'
+import { Semaphore } from '../../semaphore.ts'
+
+/** The least that S3 allows. */
+export const PART_BYTES = 5 * 1_048_576
+const BUFFERS_MAX = 6
+
+export class PartBuffers {
+  readonly #permits = new Semaphore({ permitsMax: BUFFERS_MAX })
+  #free: Buffer[] = []
+  #uploads = 0
+
+  /** Buffers are reused while any upload runs, and dropped after the last. */
+  async during<T>(upload: () => Promise<T>): Promise<T> {
+    this.#uploads++
+    try {
+      return await upload()
+    } finally {
+      if (--this.#uploads === 0) this.#free = []
+    }
+  }
+
+  /** The buffer is not reused if `send` has failed or retried: a request may still be reading it. */
+  async lend<T extends { readonly wasRepeated: boolean }>(send: (buffer: Buffer) => Promise<T>): Promise<T> {
+    await this.#permits.acquire()
+    try {
+      const buffer = this.#free.pop() ?? allocateForReads(PART_BYTES)
+      const sent = await send(buffer)
+      if (!sent.wasRepeated) this.#free.push(buffer)
+      return sent
+    } finally {
+      this.#permits.release()
+    }
+  }
+}

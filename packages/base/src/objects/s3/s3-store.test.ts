@@ -1,0 +1,286 @@
+import assert from 'node:assert/strict'
+import { describe, type TestContext, test } from 'node:test'
+import { selfSigned } from '../../testing/certificates.ts'
+import { objectContract } from '../../testing/object-contract.ts'
+import { placeOf, useKeys } from '../../testing/s3-fixture.ts'
+import { type Fault, S3Server } from '../../testing/s3-server.ts'
+import { bytesSource, type ObjectStore } from '../object-store.ts'
+import type { S3Place } from './s3-client.ts'
+import { S3ObjectStore } from './s3-store.ts'
+
+useKeys()
+
+interface World {
+  readonly server: S3Server
+  readonly store: S3ObjectStore
+}
+
+async function unprobedWorld(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
+  const server = await S3Server.start()
+  t.after(() => server[Symbol.asyncDispose]())
+  const store = await S3ObjectStore.open(placeOf(server, options))
+  t.after(() => store[Symbol.asyncDispose]())
+  return { server, store }
+}
+
+async function world(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
+  const { server, store } = await unprobedWorld(t, options)
+  await store.probe()
+  server.requests.length = 0
+  return { server, store }
+}
+
+const servers = new WeakMap<ObjectStore, S3Server>()
+
+objectContract(
+  'S3ObjectStore',
+  async (t) => {
+    const { server, store } = await world(t)
+    servers.set(store, server)
+    return store
+  },
+  { fill: (store, keys) => servers.get(store)!.fill(keys.map((key) => `cluster-1/${key}`)) },
+)
+
+const SMALL = bytesSource(Buffer.from('small'))
+const LARGE = bytesSource(Buffer.alloc(11_000_000, 'large'))
+const WHOLE = { position: 0, bytesMax: 100_000_000 }
+
+const slowDown = (request: RegExp): Fault => ({ request, kind: 'refuse', status: 503, code: 'SlowDown' })
+const refusal = (status: number, code: string): Fault => ({ request: /./, kind: 'refuse', status, code })
+
+describe('S3ObjectStore', () => {
+  for (const [size, source] of [
+    ['small', SMALL],
+    ['large', LARGE],
+  ] as const) {
+    for (const condition of ['none', 'onlyIfAbsent', 'ifMatch'] as const) {
+      test(`a ${size} object with the condition ${condition} is stored although the answer is lost`, async (t) => {
+        const { server, store } = await world(t)
+        const before = condition === 'ifMatch' ? await store.put('a', bytesSource(Buffer.from('old'))) : ''
+        server.failNext({ request: size === 'small' ? /^PUT.*\/a\?/ : /^POST.*uploadId/, kind: 'lose' })
+        const version = await store.put('a', source, {
+          ...(condition === 'onlyIfAbsent' ? { onlyIfAbsent: true } : {}),
+          ...(condition === 'ifMatch' ? { ifMatch: before } : {}),
+        })
+        assert.deepEqual(
+          [(await store.get('a', WHOLE)).size, version],
+          [source.size, server.objects.get('cluster-1/a')!.tag],
+        )
+      })
+    }
+  }
+
+  test('nobody can tell whether an object was stored that has changed after a lost answer', async (t) => {
+    const { server, store } = await world(t)
+    const replaced = () => server.fill(['cluster-1/a'])
+    server.failNext({ request: /^PUT.*\/a\?/, kind: 'lose', afterwards: replaced })
+    await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), {
+      failure: 'unavailable',
+      message: /Cannot tell whether object "cluster-1\/a" was stored/,
+    })
+  })
+
+  test('a store that is busy is asked again', async (t) => {
+    const { server, store } = await world(t)
+    server.failNext(slowDown(/^PUT/), { request: /^PUT/, kind: 'refuse' }, slowDown(/^GET.*a\?/), slowDown(/list-type/))
+    server.failNext(slowDown(/^POST.*delete/))
+    await store.put('a', SMALL)
+    assert.equal((await store.get('a', WHOLE)).content.toString(), 'small')
+    assert.equal((await store.list('')).length, 1)
+    await store.delete(['a'])
+    assert.equal(server.objects.size, 0)
+  })
+
+  test('a condition that the store refuses for a moment is tried again', async (t) => {
+    const { server, store } = await world(t)
+    server.failNext({ ...slowDown(/^PUT.*\/a\?/), status: 409, code: 'ConditionalRequestConflict' })
+    await store.put('a', SMALL, { onlyIfAbsent: true })
+    assert.equal((await store.get('a', WHOLE)).size, 5)
+  })
+
+  for (const [what, quirk, message] of [
+    ['ignores conditions', { ignoresConditions: true }, /ignores If-Match/],
+    ['rejects every ETag', { matches: 'none' }, /rejects If-Match with the current ETag/],
+    ['requires encryption', { requiresEncryption: true }, /AccessDenied.*add the option "encryption"/],
+  ] as const) {
+    test(`a store that ${what} fails the probe, and gets no object until it is repaired`, async (t) => {
+      const { server, store } = await unprobedWorld(t)
+      Object.assign(server, quirk)
+      await assert.rejects(store.probe(), { failure: 'denied', message })
+      await assert.rejects(store.put('a', LARGE), { failure: 'denied', message })
+      assert.deepEqual([server.objects.size, server.uploads.size], [0, 0])
+      Object.assign(server, { ignoresConditions: false, matches: 'quoted', requiresEncryption: false })
+      await store.put('a', SMALL, { onlyIfAbsent: true })
+      assert.deepEqual([...server.objects.keys()], ['cluster-1/a'])
+    })
+  }
+
+  test('conditional writes work with unquoted ETags, and with a policy that requires encryption', async (t) => {
+    const { server, store } = await unprobedWorld(t, { encryption: { algorithm: 'AES256', key: null } })
+    Object.assign(server, { matches: 'unquoted', requiresEncryption: true })
+    const first = await store.put('a', SMALL, { onlyIfAbsent: true })
+    await store.put('a', LARGE, { ifMatch: first })
+    await assert.rejects(store.put('a', SMALL, { ifMatch: first }), { failure: 'precondition-failed' })
+    await store.put('a', SMALL, { ifMatch: (await store.get('a', WHOLE)).version })
+  })
+
+  test('an urgent upload does not wait while other uploads hold all buffers', async (t) => {
+    const { server, store } = await world(t)
+    const hanging = Array.from({ length: 6 }, () => Promise.withResolvers<void>())
+    server.failNext(
+      ...hanging.map(({ resolve }): Fault => ({ request: /partNumber/, kind: 'hang', afterwards: resolve })),
+    )
+    const bulk = new AbortController()
+    const copies = Promise.allSettled(['a', 'b'].map((key) => store.put(key, LARGE, { signal: bulk.signal })))
+    await Promise.all(hanging.map(({ promise }) => promise))
+    await store.put('urgent', LARGE, { isUrgent: true })
+    assert.deepEqual([...server.objects.keys()], ['cluster-1/urgent'])
+    bulk.abort()
+    await copies
+  })
+
+  test('uploads take turns part by part', async (t) => {
+    const { store } = await world(t)
+    const order: string[] = []
+    const put = (key: string, parts: number) => {
+      const read = async (into: Uint8Array): Promise<number> => {
+        order.push(key)
+        return into.length
+      }
+      return store.put(key, { size: parts * 5 * 2 ** 20, read })
+    }
+    await Promise.all([put('a', 6), put('b', 6), put('c', 2)])
+    assert.ok(order.lastIndexOf('c') < 10, order.join())
+  })
+
+  test('a directory bucket fails the probe', async (t) => {
+    const { store } = await unprobedWorld(t, { bucket: 'logs--usw2-az1--x-s3' })
+    await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })
+  })
+
+  test('an answer that is cut off goes on where it ended, or begins again with a new version', async (t) => {
+    const { server, store } = await world(t)
+    const version = await store.put('a', LARGE)
+    server.failNext({ request: /^GET/, kind: 'cut' })
+    const part = await store.get('a', { position: 2, bytesMax: 10_000_000 })
+    assert.ok(part.content.equals(Buffer.alloc(11_000_000, 'large').subarray(2, 10_000_002)))
+    const [first, second] = server.requests.filter(({ line }) => line.startsWith('GET'))
+    assert.equal(first!.headers.range, 'bytes=2-10000001')
+    assert.match(second!.headers.range!, /^bytes=\d{4,}-10000001$/)
+    assert.equal(second!.headers['if-match'], version)
+
+    server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/a'], 'new') })
+    assert.equal((await store.get('a', WHOLE)).content.toString(), 'new')
+
+    // Some stores look at the range first.
+    await store.put('b', LARGE)
+    server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/b'], 'new') })
+    server.failNext({ request: /^GET/, kind: 'refuse', status: 416, code: 'InvalidRange' })
+    assert.equal((await store.get('b', WHOLE)).content.toString(), 'new')
+  })
+
+  test('requests that follow each other use one connection', async (t) => {
+    const { server, store } = await world(t)
+    await store.put('a', SMALL)
+    for (let index = 0; index < 5; index++) await store.get('a', { position: 1, bytesMax: 3 })
+    await store.list('')
+    await store.delete(['a'])
+    assert.equal(server.connections, 1)
+  })
+
+  test('a store that does not answer is unavailable', async (t) => {
+    const { server, store } = await unprobedWorld(t, { silenceMsMax: 30 })
+    server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
+    await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
+  })
+
+  test('a store that refuses connections is unavailable', async (t) => {
+    const { server, store } = await world(t)
+    await server[Symbol.asyncDispose]()
+    await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
+  })
+
+  test('what an operator must change is denied, and says why', async (t) => {
+    const { server, store } = await world(t)
+    server.failNext(refusal(403, 'AccessDenied'))
+    const denied = { failure: 'denied', message: /Cannot list objects in bucket "ottla-test": AccessDenied: .*403/ }
+    await assert.rejects(store.list(''), denied)
+    const other = await S3ObjectStore.open(placeOf(server, { bucket: 'missing' }))
+    t.after(() => other[Symbol.asyncDispose]())
+    for (const call of [other.list(''), other.get('a', WHOLE), other.put('a', SMALL)]) {
+      await assert.rejects(call, { failure: 'denied', message: /NoSuchBucket/ })
+    }
+  })
+
+  for (const [status, code] of [
+    [403, 'QuotaExceeded'],
+    [400, 'XMinioAdminBucketQuotaExceeded'],
+    [507, 'XMinioStorageFull'],
+  ] as const) {
+    test(`${code} says that the bucket is full`, async (t) => {
+      const { server, store } = await world(t)
+      server.failNext(refusal(status, code))
+      await assert.rejects(store.put('a', SMALL), { failure: 'full', message: new RegExp(code) })
+      await store.put('a', SMALL)
+    })
+  }
+
+  test('a wrong clock changes nothing', async (t) => {
+    const { server, store } = await world(t)
+    server.skewMs = -5 * 3_600_000
+    await store.put('a', SMALL)
+    await store.put('b', LARGE)
+    assert.equal(server.objects.size, 2)
+  })
+
+  test('an upload that fails leaves no parts, also when the store is closed', async (t) => {
+    const { server, store } = await world(t)
+    const reached = Promise.withResolvers<void>()
+    server.failNext({ ...refusal(400, 'InvalidArgument'), request: /partNumber=3/ })
+    await assert.rejects(store.put('a', LARGE), { failure: 'denied' })
+    assert.equal(server.uploads.size, 0)
+    server.failNext({ request: /partNumber=2/, kind: 'hang', afterwards: reached.resolve })
+    const hanging = assert.rejects(store.put('a', LARGE), { failure: 'unavailable', message: /the store was closed/ })
+    await reached.promise
+    await store[Symbol.asyncDispose]()
+    await hanging
+    assert.equal(server.uploads.size, 0)
+  })
+
+  test('parts that a crash has left are removed when they are old, and only those of this prefix', async (t) => {
+    const { server, store } = await world(t)
+    const upload = (key: string, at: number) => ({ key, headers: {}, initiated: new Date(at), parts: new Map() })
+    server.uploads.set('old', upload('cluster-1/a', 1_000_000))
+    server.uploads.set('new', upload('cluster-1/a', 3_000_000))
+    server.uploads.set('other', upload('cluster-2/a', 1_000_000))
+    await store.removeUploads({ beganBeforeMs: 2_000_000 })
+    assert.deepEqual([...server.uploads.keys()], ['new', 'other'])
+    server.uploads.set('of another program', upload('cluster-1/b', 1_000_000))
+    await store.removeUploads({ beganBeforeMs: 4_000_000, prefix: 'a' })
+    assert.deepEqual([...server.uploads.keys()], ['other', 'of another program'])
+  })
+
+  test('objects are encrypted as the setting says', async (t) => {
+    const { server, store } = await world(t, { encryption: { algorithm: 'aws:kms', key: 'key-1' } })
+    await store.put('a', SMALL)
+    await store.put('b', LARGE)
+    for (const key of ['cluster-1/a', 'cluster-1/b']) {
+      const { headers } = server.objects.get(key)!
+      assert.equal(headers['x-amz-server-side-encryption'], 'aws:kms')
+      assert.equal(headers['x-amz-server-side-encryption-aws-kms-key-id'], 'key-1')
+    }
+  })
+
+  test('with TLS, only the named authorities are trusted', async (t) => {
+    const identity = selfSigned('store')
+    const server = await S3Server.start({ identity })
+    t.after(() => server[Symbol.asyncDispose]())
+    for (const authorities of [identity.chain, selfSigned('other').chain]) {
+      const store = await S3ObjectStore.open(placeOf(server, { authorities }))
+      t.after(() => store[Symbol.asyncDispose]())
+      if (authorities === identity.chain) await store.put('a', SMALL)
+      else await assert.rejects(store.put('a', SMALL), { name: 'ObjectStoreError', message: /certificate/ })
+    }
+  })
+})

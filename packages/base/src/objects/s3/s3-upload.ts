@@ -1,0 +1,208 @@
+/**
+ * Stores one object in a bucket: a small or urgent one with one request, a large one in parts.
+ *
+ * A repeated request can fail because the first one has succeeded: its condition does not hold any more, or the upload is over. So each
+ * object has an id in its metadata, by which an upload that has failed looks for itself.
+ */
+
+import { createHash } from 'node:crypto'
+import type { PutObjectCommand, PutObjectCommandInput, S3Client, UploadPartCommand } from '@aws-sdk/client-s3'
+import { allocateForReads } from '../../read-memory.ts'
+import { systemTimers } from '../../time/node-timers.ts'
+import { nextTurn } from '../../time/repeat.ts'
+import { type ObjectSource, ObjectSourceError, ObjectStoreError, type PutOptions, readSource } from '../object-store.ts'
+import type { S3Library } from './s3-client.ts'
+import { failureOf, isNamed, wasRepeated } from './s3-failure.ts'
+import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
+
+const PARTS_AT_ONCE_MAX = 3
+const ID_NAME = 'ottla-upload'
+/** S3 refuses a condition for a moment while another request changes the object. */
+const CONFLICTS_MAX = 5
+/** For what ends a failed upload. */
+const END_MS_MAX = 10_000
+
+const HASH_SLICE_BYTES = 1_048_576
+
+export interface UploadOptions {
+  readonly library: S3Library
+  readonly client: S3Client
+  readonly source: ObjectSource
+  /** Bucket, key and encryption. */
+  readonly target: Target
+  readonly condition: Pick<PutOptions, 'onlyIfAbsent' | 'ifMatch'>
+  readonly id: string
+  readonly signal: AbortSignal
+  readonly isUrgent?: boolean
+  readonly buffers: PartBuffers
+}
+
+export type Target = Pick<PutObjectCommandInput, 'Bucket' | 'Key' | 'ServerSideEncryption' | 'SSEKMSKeyId'>
+
+interface Part {
+  readonly PartNumber: number
+  readonly ETag: string | undefined
+}
+
+export class Upload {
+  readonly #options: UploadOptions
+  readonly #place: Pick<Target, 'Bucket' | 'Key'>
+  readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
+  /** An attempt may have succeeded without an answer. */
+  #wasRepeated = false
+
+  constructor(options: UploadOptions) {
+    this.#options = options
+    const { onlyIfAbsent = false, ifMatch } = options.condition
+    this.#place = { Bucket: options.target.Bucket, Key: options.target.Key }
+    this.#conditions = {
+      ...(onlyIfAbsent ? { IfNoneMatch: '*' } : {}),
+      ...(ifMatch === undefined ? {} : { IfMatch: ifMatch }),
+    }
+  }
+
+  /** Resolves with the version of the object. */
+  async run(): Promise<string> {
+    const { source, isUrgent, buffers } = this.#options
+    const isWhole = isUrgent || source.size <= PART_BYTES
+    for (let conflicts = 1; ; conflicts++) {
+      try {
+        return await (isWhole ? this.#putWhole() : buffers.during(() => this.#putParts()))
+      } catch (error) {
+        if (this.#options.signal.aborted || error instanceof ObjectSourceError) throw error
+        this.#wasRepeated ||= wasRepeated(error)
+        const version = await this.#storedVersion()
+        if (version !== null) return version
+        if (!isNamed(error, 'ConditionalRequestConflict') || conflicts === CONFLICTS_MAX) throw this.#meant(error)
+      }
+    }
+  }
+
+  async #putWhole(): Promise<string> {
+    const { library, client, source, target, id, signal } = this.#options
+    const content = allocateForReads(source.size)
+    await readSource(source, content, 0)
+    const request = { ...target, ...this.#conditions, Body: content, Metadata: { [ID_NAME]: id } }
+    const command = new library.PutObjectCommand(request)
+    await signContent(command, content)
+    const { ETag } = await client.send(command, { abortSignal: signal })
+    return versionOf(ETag)
+  }
+
+  async #putParts(): Promise<string> {
+    const { library, client, target, id, signal } = this.#options
+    const begin = new library.CreateMultipartUploadCommand({ ...target, Metadata: { [ID_NAME]: id } })
+    const { UploadId } = await client.send(begin, { abortSignal: signal })
+    const upload = { ...this.#place, UploadId }
+    try {
+      const parts = await this.#sendParts(upload)
+      const end = { ...upload, ...this.#conditions, MultipartUpload: { Parts: parts } }
+      const { ETag } = await client.send(new library.CompleteMultipartUploadCommand(end), { abortSignal: signal })
+      return versionOf(ETag)
+    } catch (error) {
+      // If this fails too, `removeUploads` does it later.
+      const command = new library.AbortMultipartUploadCommand(upload)
+      await client.send(command, { abortSignal: AbortSignal.timeout(END_MS_MAX) }).catch(() => {})
+      throw error
+    }
+  }
+
+  /** Rejects when no part is under way any more. */
+  async #sendParts(upload: UploadInProgress): Promise<Part[]> {
+    const { source, signal, buffers } = this.#options
+    const failed = new AbortController()
+    const ended = AbortSignal.any([signal, failed.signal])
+    const numbers = Array.from({ length: Math.ceil(source.size / PART_BYTES) }, (_, index) => index + 1).values()
+    const parts: Part[] = []
+    const sender = async (): Promise<void> => {
+      try {
+        for (const number of numbers) {
+          const sent = await buffers.lend((buffer) => this.#sendPart({ ...upload, PartNumber: number }, buffer, ended))
+          parts[number - 1] = sent.part
+        }
+      } catch (error) {
+        failed.abort(error)
+        throw error
+      }
+    }
+    await Promise.allSettled(Array.from({ length: PARTS_AT_ONCE_MAX }, sender))
+    if (failed.signal.aborted) throw failed.signal.reason
+    return parts
+  }
+
+  async #sendPart(place: UploadInProgress & { readonly PartNumber: number }, buffer: Buffer, signal: AbortSignal) {
+    const { library, client, source } = this.#options
+    const position = (place.PartNumber - 1) * PART_BYTES
+    const content = buffer.subarray(0, source.size - position)
+    signal.throwIfAborted()
+    await readSource(source, content, position)
+    const command = new library.UploadPartCommand({ ...place, Body: content })
+    await signContent(command, content)
+    const { ETag, $metadata } = await client.send(command, { abortSignal: signal })
+    return { part: { PartNumber: place.PartNumber, ETag }, wasRepeated: ($metadata.attempts ?? 1) > 1 }
+  }
+
+  /** The version of the object if this upload has made it. Null if another one has, there is none, or nobody knows. */
+  async #storedVersion(): Promise<string | null> {
+    const { library, client, id, signal } = this.#options
+    try {
+      const found = await client.send(new library.HeadObjectCommand(this.#place), { abortSignal: signal })
+      return found.Metadata?.[ID_NAME] === id ? versionOf(found.ETag) : null
+    } catch {
+      return null
+    }
+  }
+
+  /**
+   * Of several attempts, the first may have stored the object, and another client may have replaced it since. Then nobody can say that the
+   * store has not changed.
+   */
+  #meant(error: unknown): unknown {
+    const { IfMatch } = this.#conditions
+    const failure = failureOf(error)
+    const isUnfit = failure === 'precondition-failed' || (failure === 'absent' && IfMatch !== undefined)
+    if (!isUnfit) return error
+    const key = this.#options.target.Key
+    if (this.#wasRepeated) {
+      const reason = 'an answer was lost, and the object has changed since'
+      return new ObjectStoreError(`Cannot tell whether object "${key}" was stored: ${reason}`, 'unavailable')
+    }
+    const why = IfMatch === undefined ? 'it exists' : 'it has changed'
+    return new ObjectStoreError(`Cannot store object "${key}": ${why}`, 'precondition-failed')
+  }
+}
+
+interface UploadInProgress {
+  readonly Bucket: string | undefined
+  readonly Key: string | undefined
+  readonly UploadId: string | undefined
+}
+
+export function versionOf(tag: string | undefined): string {
+  if (tag === undefined) throw new ObjectStoreError('The store gives no ETag', 'denied')
+  return tag
+}
+
+/**
+ * Signs the content of large requests. The client would hash it in one go, several parts one after the other, and stop the event loop for
+ * tens of milliseconds.
+ * The client takes the hash from this header if it is there.
+ */
+async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
+  const hash = createHash('sha256')
+  for (let at = 0; at < content.length; at += HASH_SLICE_BYTES) {
+    if (at > 0) await nextTurn(systemTimers)
+    hash.update(content.subarray(at, at + HASH_SLICE_BYTES))
+  }
+  const text = hash.digest('hex')
+  // The type of the other one differs in its input only.
+  const { middlewareStack } = command as PutObjectCommand
+  middlewareStack.add(
+    (next) => (args) => {
+      const { headers } = args.request as { readonly headers: Record<string, string> }
+      headers['x-amz-content-sha256'] = text
+      return next(args)
+    },
+    { step: 'build', name: 'signContent' },
+  )
+}

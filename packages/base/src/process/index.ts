@@ -1,0 +1,6 @@
+/** Limits, signals and termination of this process. */
+export { availableCores } from './available-cores.ts'
+export { bootId } from './boot-id.ts'
+export { endProcess } from './end-process.ts'
+export { memoryBytesMax, openFilesMax } from './process-limits.ts'
+export { onTerminationSignal, SIGNAL_EXIT_CODES, type TerminationSignal } from './termination-signals.ts'

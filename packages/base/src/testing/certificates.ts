@@ -1,0 +1,148 @@
+/**
+ * Makes self-signed X.509 certificates (RFC 5280) for tests. node:crypto cannot issue certificates, and unit tests cannot run openssl, so
+ * this file writes the DER itself.
+ */
+import { generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
+import { isIPv4 } from 'node:net'
+import type { ClientTls, ServerTls, TlsIdentity } from '../network/tls/tls-settings.ts'
+
+const TAG = {
+  boolean: 0x01,
+  integer: 0x02,
+  bitString: 0x03,
+  octetString: 0x04,
+  null: 0x05,
+  objectId: 0x06,
+  utf8String: 0x0c,
+  utcTime: 0x17,
+  sequence: 0x30,
+  set: 0x31,
+  dnsName: 0x82,
+  ipAddress: 0x87,
+  version: 0xa0,
+  extensions: 0xa3,
+} as const
+
+/** In their encoded form. */
+const OBJECT_IDS = {
+  O: '55040a',
+  CN: '550403',
+  subjectAltName: '551d11',
+  basicConstraints: '551d13',
+  extendedKeyUsage: '551d25',
+  serverAuth: '2b06010505070301',
+  clientAuth: '2b06010505070302',
+  ecdsaWithSha256: '2a8648ce3d040302',
+  sha256WithRsa: '2a864886f70d01010b',
+} as const
+
+type ObjectName = keyof typeof OBJECT_IDS
+
+const DAY_MS = 86_400_000
+const X509_V3 = 2
+
+interface CertificateOptions {
+  readonly subject: { readonly O?: string; readonly CN: string }
+  /** Default: a new pair on the curve P-256. */
+  readonly keys?: { readonly publicKey: KeyObject; readonly privateKey: KeyObject }
+  /** Default: 2. */
+  readonly days?: number
+  readonly extensions?: readonly Buffer[]
+}
+
+/** Valid for a server and a client. `hosts` has the form of openssl's subjectAltName; the only IPv6 address is `::1`. */
+export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): TlsIdentity {
+  const extensions = [extension('subjectAltName', hosts.split(',').map(hostName))]
+  return identityWith({ subject: { O: 'Tests', CN: name }, extensions })
+}
+
+/** Its key is shorter than OpenSSL accepts. */
+export function weakIdentity(): TlsIdentity {
+  return identityWith({ subject: { CN: 'weak' }, keys: generateKeyPairSync('rsa', { modulusLength: 1024 }) })
+}
+
+/** Its certificate says what it is for: `serverAuth`, `clientAuth` or both, with a comma. */
+export function identityFor(extendedKeyUsage: string): TlsIdentity {
+  const purposes = (extendedKeyUsage.split(',') as ObjectName[]).map(objectId)
+  return identityWith({ subject: { CN: 'for' }, extensions: [extension('extendedKeyUsage', purposes)] })
+}
+
+/** Lasts longer than the others. */
+export function longLived(): TlsIdentity {
+  return identityWith({ subject: { CN: 'long-lived' }, days: 100 })
+}
+
+function identityWith(options: CertificateOptions): TlsIdentity {
+  const { subject, days = 2, extensions = [] } = options
+  const { publicKey, privateKey } = options.keys ?? generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const algorithm =
+    publicKey.asymmetricKeyType === 'rsa'
+      ? sequence(objectId('sha256WithRsa'), der(TAG.null))
+      : sequence(objectId('ecdsaWithSha256'))
+  const name = sequence(...Object.entries(subject).map(([type, value]) => attribute(type as ObjectName, value)))
+  const isAuthority = extension('basicConstraints', [der(TAG.boolean, Buffer.of(0xff))])
+  const nowMs = Date.now()
+  const signed = sequence(
+    der(TAG.version, der(TAG.integer, Buffer.of(X509_V3))),
+    // The serial number. Its first byte keeps it positive.
+    der(TAG.integer, Buffer.of(1), randomBytes(8)),
+    algorithm,
+    name,
+    sequence(utcTime(nowMs), utcTime(nowMs + days * DAY_MS)),
+    name,
+    publicKey.export({ type: 'spki', format: 'der' }),
+    der(TAG.extensions, sequence(isAuthority, ...extensions)),
+  )
+  const signature = der(TAG.bitString, Buffer.of(0), sign('sha256', signed, privateKey))
+  return {
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    chain: new X509Certificate(sequence(signed, algorithm, signature)).toString(),
+  }
+}
+
+function hostName(text: string): Buffer {
+  const host = text.slice(text.indexOf(':') + 1)
+  if (text.startsWith('DNS:')) return der(TAG.dnsName, Buffer.from(host))
+  if (isIPv4(host)) return der(TAG.ipAddress, Buffer.from(host.split('.').map(Number)))
+  if (host === '::1') return der(TAG.ipAddress, Buffer.alloc(15), Buffer.of(1))
+  throw new Error(`Cannot encode the host "${text}"`)
+}
+
+function attribute(type: ObjectName, value: string): Buffer {
+  return der(TAG.set, sequence(objectId(type), der(TAG.utf8String, Buffer.from(value))))
+}
+
+function extension(type: ObjectName, values: readonly Buffer[]): Buffer {
+  return sequence(objectId(type), der(TAG.octetString, sequence(...values)))
+}
+
+/** YYMMDDhhmmssZ. */
+function utcTime(ms: number): Buffer {
+  return der(TAG.utcTime, Buffer.from(`${new Date(ms).toISOString().replaceAll(/\D/g, '').slice(2, 14)}Z`))
+}
+
+function objectId(name: ObjectName): Buffer {
+  return der(TAG.objectId, Buffer.from(OBJECT_IDS[name], 'hex'))
+}
+
+function sequence(...parts: readonly Buffer[]): Buffer {
+  return der(TAG.sequence, ...parts)
+}
+
+/** A tag, the length in its shortest form, and less than 64 KiB of content. */
+function der(tag: number, ...parts: readonly Buffer[]): Buffer {
+  const content = Buffer.concat(parts)
+  const size = content.length
+  const length = size < 0x80 ? [size] : size < 0x100 ? [0x81, size] : [0x82, size >> 8, size & 0xff]
+  return Buffer.concat([Buffer.of(tag, ...length), content])
+}
+
+const DEFAULTS = { identity: null, trusted: null, versionMin: 'TLSv1.2', versionMax: 'TLSv1.3', ciphers: null } as const
+
+export function testServerTls(identity: TlsIdentity, more: Partial<ServerTls> = {}): ServerTls {
+  return { ...DEFAULTS, identity, clientCertificate: 'none', ...more }
+}
+
+export function testClientTls(trusted: TlsIdentity, more: Partial<ClientTls> = {}): ClientTls {
+  return { ...DEFAULTS, trusted: trusted.chain, checksHostName: true, ...more }
+}

@@ -1,0 +1,247 @@
+/**
+ * Time for tests and the simulator. It moves only when the test moves it. Owns both clocks, the timers and the end of the turn.
+ * Callbacks run in a fixed order: by due time, then by the order of the calls.
+ *
+ * `advance` and `turn` are synchronous and run no promise reactions. The other functions also run promise reactions. For this they
+ * wait for a turn of the real event loop, so that real files and threads can continue. With `isAlone` there are no real files
+ * and threads, and only the promise and tick queues run, which is faster.
+ */
+import { assert } from '../assert.ts'
+import { deferred } from '../deferred.ts'
+import type { Clock } from '../time/clock.ts'
+import { sleepWith, type Timer, type Timers } from '../time/timers.ts'
+
+/** After so many turns a test that always has more to do fails instead of hanging. */
+const TURNS_MAX = 100_000
+/** What has not happened after this simulated time hangs. */
+const WAIT_MS_MAX = 120_000
+/** With `isAlone`, every 100th time waits for the real event loop, which reports unhandled rejections and signals. */
+const DRAINS_A_TURN = 100
+
+export class FakeTime implements Clock, Timers {
+  #nowMs = 0
+  #wallOffsetMs: number
+  #sequence = 0
+  readonly #heap: FakeTimer[] = []
+  #queued: (() => void)[] = []
+  readonly #isAlone: boolean
+  #drains = 0
+  #callbacks = 0
+  #soonPending = 0
+  #soonRun = 0
+
+  constructor(options: { wallMs?: number; isAlone?: boolean } = {}) {
+    this.#wallOffsetMs = options.wallMs ?? 1_700_000_000_000
+    this.#isAlone = options.isAlone ?? false
+  }
+
+  wallMs(): number {
+    return Math.floor(this.#nowMs + this.#wallOffsetMs)
+  }
+
+  monotonicMs(): number {
+    return this.#nowMs
+  }
+
+  /** Moves only the wall clock, forward or back, as an operator or NTP may do. */
+  jumpWall(byMs: number): void {
+    this.#wallOffsetMs += byMs
+  }
+
+  /** Moves both clocks but runs no timers, as if the process had been stopped. Due timers fire late, at the next move. */
+  stall(forMs: number): void {
+    this.#nowMs += forMs
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const timer = new FakeTimer(this.#nowMs + Math.max(0, delayMs), this.#sequence++, callback)
+    pushTimer(this.#heap, timer)
+    return timer
+  }
+
+  endOfTurn(callback: () => void): void {
+    this.#queued.push(callback)
+  }
+
+  /** Uses the real tick queue, which `settle` and `run` wait for. */
+  soon(callback: () => void): void {
+    this.#soonPending++
+    process.nextTick(() => {
+      this.#soonPending--
+      this.#soonRun++
+      callback()
+    })
+  }
+
+  sleep(delayMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    return sleepWith((wake) => this.after(delayMs, wake), signal)
+  }
+
+  /** The number of timers that have neither fired nor been cancelled. */
+  get pendingTimers(): number {
+    return this.#heap.reduce((count, timer) => count + (timer.cancelled ? 0 : 1), 0)
+  }
+
+  /** How many callbacks of timers and turns have run. If the number has not changed, nothing has happened. */
+  get callbacks(): number {
+    return this.#callbacks
+  }
+
+  get pendingTurn(): boolean {
+    return this.#queued.length > 0
+  }
+
+  /** Moves both clocks forward. Fires each timer that becomes due, at its own time. */
+  advance(byMs: number): void {
+    const untilMs = this.#nowMs + byMs
+    while (this.#fireNext(untilMs)) {
+      // Each call fires one timer, which may add others that are due before the end.
+    }
+    this.#nowMs = untilMs
+  }
+
+  /** Runs the callbacks that wait for the end of the turn. Callbacks that are added meanwhile wait for the next turn. */
+  turn(): void {
+    const callbacks = this.#queued
+    this.#queued = []
+    this.#callbacks += callbacks.length
+    for (const callback of callbacks) callback()
+  }
+
+  /** Runs promise reactions and turns until nothing is left to do at the current time. */
+  async settle(): Promise<void> {
+    await this.#drain()
+    for (let turns = 0; this.pendingTurn; turns++) {
+      assert(turns < TURNS_MAX, `Still not quiet after ${TURNS_MAX} turns`)
+      this.turn()
+      await this.#drain()
+    }
+  }
+
+  /** Like `advance`, but calls `settle` before the first timer and after each timer. */
+  async run(forMs: number): Promise<void> {
+    const untilMs = this.#nowMs + forMs
+    await this.settle()
+    while (this.#fireNext(untilMs)) await this.settle()
+    this.#nowMs = untilMs
+  }
+
+  /**
+   * Lets time pass until the promise settles. `check` is called each simulated millisecond, and can throw to end the wait, for
+   * example because the process that should settle the promise has crashed.
+   */
+  async until<T>(promise: Promise<T>, options: { check?: () => void; withinMs?: number } = {}): Promise<T> {
+    const { check, withinMs } = options
+    let isSettled = false
+    const mark = (): void => {
+      isSettled = true
+    }
+    promise.then(mark, mark)
+    await this.untilTrue(() => {
+      check?.()
+      return isSettled
+    }, withinMs)
+    return promise
+  }
+
+  /** Lets time pass until the condition is true. Looks each simulated millisecond. */
+  async untilTrue(isSo: () => boolean, withinMs = WAIT_MS_MAX): Promise<void> {
+    const endMs = this.#nowMs + withinMs
+    await this.settle()
+    while (!isSo()) {
+      assert(this.#nowMs < endMs, `Still pending after ${withinMs} simulated ms`)
+      await this.run(1)
+    }
+  }
+
+  /** Waits until all promise reactions and all callbacks of `soon` have run. */
+  async #drain(): Promise<void> {
+    if (!this.#isAlone || ++this.#drains % DRAINS_A_TURN === 0) return await realTurn()
+    for (let soonRun = -1; this.#soonPending > 0 || this.#soonRun !== soonRun; ) {
+      soonRun = this.#soonRun
+      // This tick runs after all promise reactions and after earlier callbacks of `soon`, which may have added new ones.
+      const { promise, resolve } = deferred<void>()
+      process.nextTick(resolve)
+      await promise
+    }
+  }
+
+  #fireNext(untilMs: number): boolean {
+    const timer = this.#nextTimer()
+    if (timer === undefined || timer.dueMs > untilMs) return false
+    popTimer(this.#heap)
+    this.#nowMs = Math.max(this.#nowMs, timer.dueMs)
+    this.#callbacks++
+    timer.fire()
+    return true
+  }
+
+  #nextTimer(): FakeTimer | undefined {
+    while (this.#heap[0]?.cancelled) popTimer(this.#heap)
+    return this.#heap[0]
+  }
+}
+
+class FakeTimer implements Timer {
+  readonly dueMs: number
+  readonly sequence: number
+  #callback: (() => void) | null
+
+  constructor(dueMs: number, sequence: number, callback: () => void) {
+    this.dueMs = dueMs
+    this.sequence = sequence
+    this.#callback = callback
+  }
+
+  get cancelled(): boolean {
+    return this.#callback === null
+  }
+
+  cancel(): void {
+    this.#callback = null
+  }
+
+  fire(): void {
+    const callback = this.#callback
+    this.#callback = null
+    callback?.()
+  }
+
+  isBefore(other: FakeTimer): boolean {
+    return this.dueMs < other.dueMs || (this.dueMs === other.dueMs && this.sequence < other.sequence)
+  }
+}
+
+/** A binary heap, the earliest timer first. */
+function pushTimer(heap: FakeTimer[], timer: FakeTimer): void {
+  let index = heap.push(timer) - 1
+  while (index > 0) {
+    const parent = (index - 1) >> 1
+    if (!timer.isBefore(heap[parent]!)) break
+    heap[index] = heap[parent]!
+    index = parent
+  }
+  heap[index] = timer
+}
+
+function popTimer(heap: FakeTimer[]): void {
+  const last = heap.pop()!
+  if (heap.length === 0) return
+  let index = 0
+  for (;;) {
+    let child = 2 * index + 1
+    if (child >= heap.length) break
+    if (child + 1 < heap.length && heap[child + 1]!.isBefore(heap[child]!)) child++
+    if (!heap[child]!.isBefore(last)) break
+    heap[index] = heap[child]!
+    index = child
+  }
+  heap[index] = last
+}
+
+/** The next turn begins only after all promise reactions have run. */
+function realTurn(): Promise<void> {
+  const { promise, resolve } = deferred<void>()
+  setImmediate(resolve)
+  return promise
+}

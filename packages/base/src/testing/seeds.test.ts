@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import * as fc from './fast-check.ts'
+import { eachSeed, regressions } from './seeds.ts'
+
+/** regression-seeds.jsonl lists this seed for this file. */
+const LISTED = 4711
+
+async function seedsWith(variables: Record<string, string>): Promise<[seeds: number[], areFixed: boolean]> {
+  const seeds: number[] = []
+  Object.assign(process.env, variables)
+  // The variables are read before the first seed runs, so no other test of this process sees them.
+  const running = eachSeed({ file: import.meta.url, count: 3 }, (seed) => void seeds.push(seed))
+  for (const name of Object.keys(variables)) delete process.env[name]
+  return [seeds, await running]
+}
+
+test('a suite runs fixed seeds, and those that have failed once', async () => {
+  assert.deepEqual(await seedsWith({}), [[1, 2, 3, LISTED], true])
+})
+
+test('variables choose other seeds, over which no sum may be asserted', async () => {
+  assert.deepEqual(await seedsWith({ TEST_SEED: '7' }), [[7], false])
+  assert.deepEqual(await seedsWith({ TEST_SEEDS: '2', TEST_SEEDS_FROM: '50' }), [[50, 51, LISTED], false])
+  await assert.rejects(seedsWith({ TEST_SEED: 'x' }), { message: 'TEST_SEED must be a whole number, not "x"' })
+})
+
+test('the list of regressions may have a byte order mark, CRLF and empty lines', () => {
+  const text = '\uFEFF{"focus":"a","seed":1}\r\n\r\n{"focus":"b","seed":2}\r\n'
+  assert.deepEqual(regressions(text), [
+    { focus: 'a', seed: 1 },
+    { focus: 'b', seed: 2 },
+  ])
+})
+
+test('a failure names its seed, and the command that replays it', async () => {
+  const ran: number[] = []
+  const running = eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
+    ran.push(seed)
+    assert.ok(seed < 2, 'two is too much')
+  })
+  await assert.rejects(running, {
+    message:
+      'Seed 2: two is too much\n  replay: TEST_SEED=2 scripts/node26 --test packages/base/src/testing/seeds.test.ts',
+  })
+  assert.deepEqual(ran, [1, 2])
+})
+
+test('a property gets the same values in each run, also those of listed seeds, and a failure names its seed', () => {
+  const values = (): number[] => {
+    const seen: number[] = []
+    fc.assert(
+      fc.property(fc.nat(), (value) => void seen.push(value)),
+      { numRuns: 50 },
+    )
+    return seen
+  }
+  assert.equal(values().length, 2 * 50)
+  assert.deepEqual(values(), values())
+  const fails = fc.property(fc.nat(), (value) => value < 10)
+  const replay =
+    /^Seed 1: Property failed.*Counterexample: \[10\].*replay: TEST_SEED=1 scripts\/node26 --test packages\/base\/src\/testing\/seeds.test.ts$/s
+  assert.throws(() => fc.assert(fails), { message: replay })
+})
+
+test('an asynchronous property fails by its promise', async () => {
+  const fails = fc.asyncProperty(fc.nat(), async (value) => value < 10)
+  await assert.rejects(fc.assert(fails), /Seed .*Counterexample: \[10\]/s)
+})

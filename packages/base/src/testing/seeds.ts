@@ -1,0 +1,90 @@
+/**
+ * The seeds of model and property tests. `npm test` uses fixed seeds, so the same tree gives the same result: 1, 2, 3 and so on, and the
+ * seeds that have failed once (regression-seeds.jsonl). `npm run fuzz` tries new ones.
+ *
+ *   TEST_SEED=7 scripts/node26 --test FILE           runs one seed, as the message of a failure says
+ *   TEST_SEEDS=1000 scripts/node26 --test FILE       runs more seeds
+ *   TEST_SEEDS_FROM=500 scripts/node26 --test FILE   runs other seeds
+ */
+import { readFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const REPOSITORY_ROOT = join(import.meta.dirname, '../../../..')
+/** One JSON object on each line. */
+export const REGRESSIONS_PATH = join(REPOSITORY_ROOT, 'regression-seeds.jsonl')
+
+/** A seed that has failed once. Those of the simulator have more fields. */
+export interface Regression {
+  /** A scenario of the simulator, or the path of a test file in the repository. */
+  readonly focus: string
+  readonly seed: number
+}
+
+export interface SeededSuite {
+  /** `import.meta.url` of the test. */
+  readonly file: string
+  /** How many seeds `npm test` runs. */
+  readonly count: number
+}
+
+/**
+ * Calls `run` with each seed, one after the other. The error of a failed seed names the seed and the command that replays it. Returns
+ * whether the seeds were those of `npm test`: only then may a test assert a sum over all seeds, which other seeds can miss by chance.
+ */
+export async function eachSeed(
+  { file, count }: SeededSuite,
+  run: (seed: number) => void | Promise<void>,
+): Promise<boolean> {
+  const { single, wanted, from } = requested()
+  const fresh = Array.from({ length: wanted ?? count }, (_, index) => (from ?? 1) + index)
+  for (const seed of single === null ? [...fresh, ...regressionSeeds(file)] : [single]) {
+    try {
+      await run(seed)
+    } catch (cause) {
+      throw seedFailed({ seed, file }, cause as Error)
+    }
+  }
+  return single === null && wanted === null && from === null
+}
+
+/** For properties, which try many values with one seed: the seeds, and the number of values for each. */
+export function chosenRuns({ file, count }: SeededSuite): { readonly seed: number; readonly numRuns: number }[] {
+  const { single, wanted, from } = requested()
+  const seeds = single === null ? [from ?? 1, ...regressionSeeds(file)] : [single]
+  return seeds.map((seed) => ({ seed, numRuns: wanted ?? count }))
+}
+
+export function seedFailed({ seed, file }: { readonly seed: number; readonly file: string }, cause: Error): Error {
+  const replay = `TEST_SEED=${seed} scripts/node26 --test ${pathOf(file)}`
+  return new Error(`Seed ${seed}: ${cause.message}\n  replay: ${replay}`, { cause })
+}
+
+/** `text`: the content of the list. Default: that of the repository. */
+export function regressions(text = readFileSync(REGRESSIONS_PATH, 'utf8')): Regression[] {
+  return text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => line !== '')
+    .map((line) => JSON.parse(line) as Regression)
+}
+
+function regressionSeeds(file: string): number[] {
+  const path = pathOf(file)
+  return regressions().flatMap(({ focus, seed }) => (focus === path ? [seed] : []))
+}
+
+function pathOf(file: string): string {
+  return relative(REPOSITORY_ROOT, fileURLToPath(file))
+}
+
+function requested(): { readonly [name in 'single' | 'wanted' | 'from']: number | null } {
+  return { single: variable('TEST_SEED'), wanted: variable('TEST_SEEDS'), from: variable('TEST_SEEDS_FROM') }
+}
+
+function variable(name: string): number | null {
+  const text = process.env[name]
+  if (text === undefined) return null
+  if (!/^\d+$/.test(text)) throw new Error(`${name} must be a whole number, not "${text}"`)
+  return Number(text)
+}

@@ -1,0 +1,8 @@
+/** The clock and timer ports, retries, and work that is sliced across turns of the event loop. */
+export { type Clock, systemClock } from './clock.ts'
+export { dateOf, formatIsoTime, msOfDate, parseIsoTime } from './iso-time.ts'
+export { systemTimers } from './node-timers.ts'
+export { PerTurnQueue } from './per-turn-queue.ts'
+export { nextTurn, pause, repeat } from './repeat.ts'
+export { type Job, SlicedJobs } from './sliced-jobs.ts'
+export { sleepWith, type Timer, type Timers } from './timers.ts'

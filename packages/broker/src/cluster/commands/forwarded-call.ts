@@ -1,0 +1,193 @@
+/**
+ * The form in which brokers send commands to the controller: JSON in the data of an Envelope request (58), which only brokers
+ * of one cluster exchange. Pure. The commands are Ottla's own, because Kafka's requests lack some of their fields. An earlier
+ * version answers UNSUPPORTED_VERSION to a method that it does not know.
+ *
+ *   request   { v, method, args: [...], caller?: { principal, address } }
+ *   response  { v, outcomes: [{ ok } | { error, message, pauseMs? }] }  or  { v, outcome: … } for methods with one outcome
+ *
+ * A map is written as { "map": [[key, value], …] }. `caller` is left out where a broker asks for itself. Versions before the first
+ * release always leave it out, and do not read it.
+ */
+import { type ErrorName, isErrorName, ProtocolError } from '@ottla/protocol'
+import type { Caller, ControllerClient, Outcome } from './controller-client.ts'
+import { QuotaExceededError } from './mutation-quota.ts'
+
+const VERSION = 1
+
+export type ControllerMethod = keyof ControllerClient
+export type Result = Outcome<unknown> | Outcome<unknown>[]
+
+export interface ForwardedCall {
+  readonly method: ControllerMethod
+  readonly args: readonly unknown[]
+  /** Left out: the broker asks for itself. */
+  readonly caller?: Caller
+}
+
+/** Every command, and whether it has one outcome or one for each entry of its first argument. */
+const METHODS: { readonly [name in ControllerMethod]: 'outcomes' | 'outcome' } = {
+  createTopics: 'outcomes',
+  deleteTopics: 'outcomes',
+  createPartitions: 'outcomes',
+  alterConfigs: 'outcomes',
+  createAcls: 'outcomes',
+  deleteAcls: 'outcome',
+  alterQuotas: 'outcomes',
+  alterScramUsers: 'outcomes',
+  createToken: 'outcome',
+  alterToken: 'outcome',
+  updateFeatures: 'outcome',
+  allocateProducerIds: 'outcome',
+  alterPartitions: 'outcome',
+  electLeaders: 'outcome',
+  alterReassignments: 'outcome',
+  listReassignments: 'outcome',
+  unregisterBroker: 'outcome',
+  reportFailedLogs: 'outcome',
+}
+
+/** A client whose methods hand on their name and arguments. */
+export function clientOf(call: (call: ForwardedCall) => Promise<Result>): ControllerClient {
+  const methods = Object.keys(METHODS) as ControllerMethod[]
+  const entries = methods.map((method) => [method, (...args: readonly unknown[]) => call({ method, args })])
+  return Object.fromEntries(entries) as ControllerClient
+}
+
+/** Calls the method that `clientOf` was called with. */
+export function carryOut(client: ControllerClient, { method, args }: ForwardedCall): Promise<Result> {
+  return (client[method] as (...args: unknown[]) => Promise<Result>).apply(client, [...args])
+}
+
+export function encodeCall(call: ForwardedCall): Buffer {
+  return Buffer.from(JSON.stringify({ v: VERSION, ...call }, withMaps))
+}
+
+/** Throws UNSUPPORTED_VERSION for an unknown method, and INVALID_REQUEST for malformed data. */
+export function decodeCall(bytes: Buffer): ForwardedCall {
+  const call = parse(bytes)
+  const { method, args, caller } = call
+  if (call.v !== VERSION || typeof method !== 'string' || !Object.hasOwn(METHODS, method)) {
+    throw new ProtocolError('UNSUPPORTED_VERSION', `The controller does not know the command ${String(method)}`)
+  }
+  if (!Array.isArray(args)) throw new ProtocolError('INVALID_REQUEST', 'A forwarded command has arguments')
+  const known = { method: method as ControllerMethod, args }
+  return caller === undefined ? known : { ...known, caller: callerOf(caller) }
+}
+
+/** A caller that cannot be read is refused: without one, the command would be the broker's own. */
+function callerOf(value: unknown): Caller {
+  const { principal, address } = (value ?? {}) as Fields
+  if (typeof principal !== 'string' || typeof address !== 'string') {
+    throw new ProtocolError('INVALID_REQUEST', 'The caller of a forwarded command has a principal and an address')
+  }
+  return { principal, address }
+}
+
+/** Depends on the method, not on the result: a single outcome may be a list too. */
+export function encodeResult(method: ControllerMethod, result: Result): Buffer {
+  const isOne = METHODS[method] === 'outcome'
+  const body = isOne ? { outcome: written(result) } : { outcomes: (result as Outcome<unknown>[]).map(written) }
+  return Buffer.from(JSON.stringify({ v: VERSION, ...body }, withMaps))
+}
+
+export function decodeResult(method: ControllerMethod, bytes: Buffer): Result {
+  const result = parse(bytes)
+  if (METHODS[method] === 'outcome') return read(result.outcome)
+  if (!Array.isArray(result.outcomes)) throw new ProtocolError('UNKNOWN_SERVER_ERROR', 'The controller made no sense')
+  return result.outcomes.map(read)
+}
+
+/** The same error for each command of a call. */
+export function failAll(call: ForwardedCall, error: ProtocolError): Result {
+  if (METHODS[call.method] === 'outcome') return error
+  return (call.args[0] as readonly unknown[]).map(() => error)
+}
+
+/** Some commands of a call. */
+export interface PartOfCall {
+  readonly call: ForwardedCall
+  /** Puts the outcomes of these commands into the outcomes of the whole call. */
+  readonly complete: (result: Result) => Result
+}
+
+/** The commands of a call that were refused with NOT_CONTROLLER. Null if there is none. */
+export function refusedPart(call: ForwardedCall, result: Result): PartOfCall | null {
+  const isRefused = (one: unknown): boolean => one instanceof ProtocolError && one.error === 'NOT_CONTROLLER'
+  if (METHODS[call.method] === 'outcome') return isRefused(result) ? { call, complete: (later) => later } : null
+  const outcomes = result as Outcome<unknown>[]
+  return partOf(call, outcomes, isRefused)
+}
+
+/** Carries out what `refusalOf` does not refuse. It is asked for each command, or once where a method has one outcome for all. */
+export async function carryOutAllowed(
+  client: ControllerClient,
+  call: ForwardedCall,
+  refusalOf: (command: unknown) => ProtocolError | null,
+): Promise<Result> {
+  const [first] = call.args
+  if (METHODS[call.method] === 'outcome') return refusalOf(first) ?? (await carryOut(client, call))
+  const refusals = (first as readonly unknown[]).map(refusalOf)
+  const part = partOf(call, refusals, (refusal) => refusal === null)
+  return part === null ? refusals : part.complete(await carryOut(client, part.call))
+}
+
+/** The commands whose outcomes fulfil the condition. */
+function partOf(
+  call: ForwardedCall,
+  outcomes: readonly Outcome<unknown>[],
+  isMeant: (outcome: Outcome<unknown>) => boolean,
+): PartOfCall | null {
+  const places = outcomes.flatMap((outcome, i) => (isMeant(outcome) ? [i] : []))
+  if (places.length === 0) return null
+  const [commands, ...others] = call.args
+  return {
+    call: { ...call, args: [places.map((i) => (commands as readonly unknown[])[i]), ...others] },
+    complete: (later) => {
+      const whole = [...outcomes]
+      for (const [n, i] of places.entries()) whole[i] = (later as Outcome<unknown>[])[n]!
+      return whole
+    },
+  }
+}
+
+interface Written {
+  readonly ok?: unknown
+  readonly error?: string
+  readonly message?: string
+  /** Of a QuotaExceededError. */
+  readonly pauseMs?: number
+}
+
+function written(outcome: Outcome<unknown>): Written {
+  if (!(outcome instanceof ProtocolError)) return { ok: outcome }
+  const { error, message } = outcome
+  return outcome instanceof QuotaExceededError ? { error, message, pauseMs: outcome.pauseMs } : { error, message }
+}
+
+function read(value: unknown): Outcome<unknown> {
+  const { ok, error, message, pauseMs } = value as Written
+  if (error === undefined) return ok
+  if (pauseMs !== undefined) return new QuotaExceededError(pauseMs)
+  const name: ErrorName = isErrorName(error) ? error : 'UNKNOWN_SERVER_ERROR'
+  return new ProtocolError(name, message)
+}
+
+type Fields = { readonly [name: string]: unknown }
+
+function parse(bytes: Buffer): Fields {
+  try {
+    return JSON.parse(bytes.toString('utf8'), intoMaps) as Fields
+  } catch (cause) {
+    throw new ProtocolError('INVALID_REQUEST', 'What brokers tell each other is not JSON', { cause })
+  }
+}
+
+function withMaps(_key: string, value: unknown): unknown {
+  return value instanceof Map ? { map: [...value] } : value
+}
+
+function intoMaps(_key: string, value: unknown): unknown {
+  const isMap = typeof value === 'object' && value !== null && 'map' in value && Array.isArray(value.map)
+  return isMap ? new Map(value.map as [unknown, unknown][]) : value
+}

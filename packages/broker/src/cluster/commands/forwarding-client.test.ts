@@ -1,0 +1,260 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
+import {
+  CONTROLLER_KEY,
+  encodeController,
+  encodeProducerIds,
+  PRODUCER_IDS_KEY,
+  type Snapshot,
+  StoreUnavailable,
+} from '@ottla/metadata'
+import { errorCode, ProtocolError } from '@ottla/protocol'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
+import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import type { ControllerClient, Outcome } from './controller-client.ts'
+import { decodeCall, encodeResult } from './forwarded-call.ts'
+import { ForwardingClient, WAITING_MAX } from './forwarding-client.ts'
+
+const PORT = 9092
+const CALL_TIMEOUT_MS = 30_000
+
+type Answer = (method: string, args: readonly unknown[]) => Outcome<unknown> | Outcome<unknown>[] | null | 'hang-up'
+
+/**
+ * Broker 3 asks; broker 2 (at `host-2`) is the controller by the store's word, and answers in turn, the last answer again
+ * and again. The real controller of the fixture has lost its document.
+ */
+async function world(...answers: Answer[]) {
+  const second = plaintext(2)
+  const inside = { ...second.listeners[0]!, name: 'INSIDE', host: 'inside-2' }
+  const one = await oneBroker({ others: [{ ...second, listeners: [...second.listeners, inside] }, plaintext(3)] })
+  const network = new MemoryNetwork({ timers: one.timers })
+  const controller = await FakeBroker.start(network.join('host-2'), PORT)
+  const asked: string[] = []
+  controller.on(Envelope, ({ requestData }) => {
+    const { method, args } = decodeCall(requestData)
+    asked.push(method)
+    const answer = (answers.length > 1 ? answers.shift()! : answers[0]!)(method, args)
+    if (answer === null || answer === 'hang-up') return answer
+    return { errorCode: 0, responseData: encodeResult(method as keyof ControllerClient, answer) }
+  })
+  const local: string[] = []
+  const state = { isController: false, readFails: false }
+  const client = new ForwardingClient({
+    brokerId: 3,
+    watcher: one.watcher,
+    listener: 'PLAINTEXT',
+    network: network.join('host-3'),
+    clock: one.timers,
+    timers: one.timers,
+    isController: () => state.isController,
+    store: {
+      read: async (prefix: string): Promise<Snapshot> => {
+        if (state.readFails) throw new StoreUnavailable('away')
+        return one.store.read(prefix)
+      },
+    },
+    local: new Proxy({} as ControllerClient, {
+      get: (_, method: string) => async (ids: unknown[]) => {
+        local.push(method)
+        return ids.map(() => null)
+      },
+    }),
+  })
+  const setController = async (id: number, listener?: string) => {
+    const { entries } = await one.store.read(CONTROLLER_KEY)
+    const put = { key: CONTROLLER_KEY, value: encodeController(id, listener) }
+    const ifRevision = [{ key: CONTROLLER_KEY, revision: entries[0]?.revision ?? 0 }]
+    await one.store.commit({ ifRevision, puts: [put], deletes: [] })
+    await one.timers.settle()
+  }
+  await setController(2)
+  /** What a call comes to, with time going on. */
+  const outcomeOf = async (ids: readonly string[], forMs = CALL_TIMEOUT_MS + 1000): Promise<unknown[]> => {
+    const calling = client.client.deleteTopics(ids)
+    await one.timers.run(forMs)
+    return (await calling).map((outcome) => (outcome instanceof ProtocolError ? outcome.error : outcome))
+  }
+  return {
+    one,
+    client,
+    network,
+    asked,
+    local,
+    state,
+    setController,
+    outcomeOf,
+    async [Symbol.asyncDispose]() {
+      await client[Symbol.asyncDispose]()
+      await one[Symbol.asyncDispose]()
+    },
+  }
+}
+
+const done: Answer = (_, [ids]) => (ids as unknown[]).map(() => null)
+
+test('a call goes to the controller, once, and its outcomes come back in order', async () => {
+  await using w = await world(() => [null, new ProtocolError('UNKNOWN_TOPIC_ID')])
+  assert.deepEqual(await w.outcomeOf(['a', 'b'], 100), [null, 'UNKNOWN_TOPIC_ID'])
+  assert.deepEqual([w.asked, w.local], [['deleteTopics'], []])
+})
+
+test('a controller is asked on the listener that it names, whichever this broker uses for others', async () => {
+  await using w = await world(() => [new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')])
+  const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
+  inside.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
+  await w.setController(2, 'INSIDE')
+  assert.deepEqual([await w.outcomeOf(['a'], 100), w.asked], [[null], []])
+})
+
+test('a controller that takes this broker for a client is asked again when this broker knows more', async () => {
+  await using w = await world(done)
+  const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
+  const puts = [{ key: PRODUCER_IDS_KEY, value: encodeProducerIds(7) }]
+  inside.on(Envelope, async () => {
+    if (inside.count(Envelope) > 2) return { errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }
+    await w.one.store.commit({ ifRevision: [], puts, deletes: [] })
+    await w.one.timers.sleep(1)
+    return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), responseData: null }
+  })
+  await w.setController(2, 'INSIDE')
+  const calls = ['a', 'b'].map((id) => w.client.client.deleteTopics([id]))
+  await w.one.timers.run(1000)
+  assert.deepEqual(await Promise.all(calls), [[null], [null]])
+  assert.equal(inside.count(ApiVersions), 2, 'the first request of each connection')
+})
+
+test('where this broker is the controller nothing is sent', async () => {
+  await using w = await world(done)
+  w.state.isController = true
+  assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
+  assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
+})
+
+test('a call that a deposed controller refuses is repeated until a controller takes it', async () => {
+  const refused: Answer = () => [new ProtocolError('NOT_CONTROLLER')]
+  await using w = await world(refused, refused, done)
+  assert.deepEqual(await w.outcomeOf(['a'], 1000), [null])
+  assert.equal(w.asked.length, 3)
+})
+
+test('what a controller that was replaced on its way has left undone is done by the next, and nothing twice', async () => {
+  const notController = new ProtocolError('NOT_CONTROLLER')
+  const sent: unknown[] = []
+  const remembering = (answer: Answer): Answer => {
+    return (method, args) => {
+      sent.push(args[0])
+      return answer(method, args)
+    }
+  }
+  await using w = await world(
+    remembering(() => [null, notController, new ProtocolError('UNKNOWN_TOPIC_ID'), notController]),
+    remembering(() => [notController, null]),
+    remembering(() => [new ProtocolError('REQUEST_TIMED_OUT')]),
+  )
+  const expected = [null, 'REQUEST_TIMED_OUT', 'UNKNOWN_TOPIC_ID', null]
+  assert.deepEqual(await w.outcomeOf(['a', 'b', 'c', 'd'], 1000), expected)
+  assert.deepEqual(sent, [['a', 'b', 'c', 'd'], ['b', 'd'], ['b']])
+})
+
+test('a call whose answer is lost has timed out and is never sent twice', async () => {
+  for (const answer of ['hang-up', null] as const) {
+    await using w = await world(() => answer, done)
+    assert.deepEqual(await w.outcomeOf(['a', 'b']), ['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'], String(answer))
+    assert.equal(w.asked.length, 1)
+    assert.deepEqual(await w.outcomeOf(['a'], 100), [null], 'the next call has a connection of its own')
+  }
+})
+
+test('a question whose answer is lost is asked again, of the next controller where the first fell silent', async () => {
+  await using w = await world(
+    () => 'hang-up',
+    () => null,
+  )
+  const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
+  successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('listReassignments', []) }))
+  const asking = w.client.client.listReassignments(null)
+  await w.one.timers.run(1000)
+  assert.equal(w.asked.length, 2)
+  await w.setController(1)
+  await w.one.timers.run(1000)
+  assert.deepEqual(await asking, [])
+})
+
+test('a call to a silent controller ends when another is elected, and ends no other call', async () => {
+  await using w = await world(() => null)
+  const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
+  successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
+  const silent = w.client.client.deleteTopics(['a'])
+  await w.one.timers.run(1000)
+  assert.equal(w.asked.length, 1)
+  await w.setController(1)
+  assert.deepEqual(await w.outcomeOf(['b'], 1000), [null])
+  const [outcome] = await silent
+  assert.ok(outcome instanceof ProtocolError && outcome.error === 'REQUEST_TIMED_OUT')
+})
+
+test('a controller that cannot be connected to is given up for the one that is elected in its place', async () => {
+  await using w = await world(done)
+  w.network.cut('host-3', 'host-2')
+  const calling = w.outcomeOf(['a'], 1000)
+  await w.one.timers.settle()
+  w.state.isController = true
+  await w.setController(3)
+  assert.deepEqual(await calling, [null])
+  assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
+})
+
+test('a controller that cannot be reached has been told nothing: the search goes on', async () => {
+  await using w = await world(done)
+  w.network.cut('host-3', 'host-2')
+  const calling = w.outcomeOf(['a'], CALL_TIMEOUT_MS)
+  await w.one.timers.settle()
+  w.state.isController = true
+  assert.deepEqual(await calling, [null])
+  assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
+})
+
+test('an error of the envelope is the error of every command', async () => {
+  await using w = await world(done)
+  const controller = await FakeBroker.start(w.network.join('host-1'), PORT)
+  controller.on(Envelope, () => ({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), responseData: null }))
+  await w.setController(1)
+  const expected = ['CLUSTER_AUTHORIZATION_FAILED', 'CLUSTER_AUTHORIZATION_FAILED']
+  assert.deepEqual(await w.outcomeOf(['a', 'b'], 1000), expected)
+})
+
+test('an answer that is known is told though the store is away', async () => {
+  await using w = await world(done)
+  w.state.readFails = true
+  assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
+})
+
+test('caughtUp waits for everything that was committed before, but not for a store that is away', async () => {
+  await using w = await world(done)
+  const { revision } = w.one.image()
+  await w.one.store.commit({ ifRevision: [], puts: [{ key: 'names/a', value: 'id' }], deletes: [] })
+  await w.client.caughtUp()
+  assert.equal(w.one.image().revision, revision + 1)
+  w.state.readFails = true
+  await w.client.caughtUp()
+})
+
+test('however many call while there is no controller, this broker can still wait for an image', async () => {
+  await using w = await world(done)
+  await w.one.controller[Symbol.asyncDispose]()
+  await w.one.store.commit({ ifRevision: [], puts: [], deletes: [CONTROLLER_KEY] })
+  await w.one.timers.settle()
+  const calls = Array.from({ length: WAITING_MAX + 1 }, () => w.client.client.deleteTopics(['a']))
+  const elected = w.one.watcher.until(({ controllerId }) => controllerId === 2)
+  const [refused] = await calls.pop()!
+  assert.ok(refused instanceof ProtocolError && refused.error === 'REQUEST_TIMED_OUT')
+  w.state.isController = true
+  await w.setController(2)
+  await elected
+  assert.deepEqual(new Set((await Promise.all(calls)).flat()), new Set([null]))
+  assert.deepEqual(await w.client.client.deleteTopics(['a']), [null], 'there is room again')
+})

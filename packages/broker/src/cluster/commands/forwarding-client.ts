@@ -1,0 +1,222 @@
+/**
+ * The controller client of a broker in a cluster. If this broker is the controller, it makes a local call. Otherwise it sends a
+ * request to the listener that the controller has named for other brokers: `inter.broker.listener.name` may differ between
+ * brokers while an operator changes it.
+ *
+ * A call that reached a broker which is not the controller is sent again to the right one. A change whose answer was lost is
+ * REQUEST_TIMED_OUT, and is never sent twice. A call to a controller that does not answer ends when another one is elected.
+ */
+import type { Network } from '@ottla/base/network'
+import type { Clock, Timers } from '@ottla/base/time'
+import { BrokerConnection } from '@ottla/client/connection'
+import {
+  CONTROLLER_KEY,
+  endpointOf,
+  IMAGE_WAITERS_MAX,
+  type MetadataImage,
+  type MetadataStore,
+  type MetadataWatcher,
+  NO_CONTROLLER,
+} from '@ottla/metadata'
+import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
+import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
+import { type Caller, type ControllerClient, notController, timedOut } from './controller-client.ts'
+import {
+  carryOut,
+  clientOf,
+  decodeResult,
+  encodeCall,
+  type ForwardedCall,
+  failAll,
+  type Result,
+  refusedPart,
+} from './forwarded-call.ts'
+
+export interface ForwardingOptions {
+  readonly brokerId: number
+  readonly local: ControllerClient
+  /** Whether this broker is the controller at this moment. */
+  readonly isController: () => boolean
+  readonly store: Pick<MetadataStore, 'read'>
+  readonly watcher: MetadataWatcher
+  /** This broker's `inter.broker.listener.name`, used if the controller's version does not name its listener. */
+  readonly listener: string
+  readonly network: Network
+  readonly clock: Clock
+  readonly timers: Timers
+}
+
+/** Half of the waits that the watcher allows. Clients determine how many calls wait here, and other parts wait too. */
+export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
+/** The time limit of a call, including the search for the controller. */
+const CALL_TIMEOUT_MS = 30_000
+const SEARCH_AGAIN_MS = 50
+/** The longest wait until this broker's image shows the change. */
+const CATCH_UP_MS_MAX = 5_000
+/** Changes nothing, so it can be sent again after a lost answer. */
+const QUESTION: ForwardedCall['method'] = 'listReassignments'
+
+/** A broker in its term as controller. */
+interface Elected {
+  readonly host: string
+  readonly port: number
+  readonly controllerEpoch: number
+}
+
+/** The connection for the calls of one term. */
+interface Line {
+  readonly controllerEpoch: number
+  /** That of the image by which it was opened. */
+  readonly revision: number
+  readonly opened: Promise<BrokerConnection>
+  readonly end: AbortController
+}
+
+export class ForwardingClient implements AsyncDisposable {
+  /** For what this broker itself needs. */
+  readonly client: ControllerClient
+  readonly #options: ForwardingOptions
+  #waiting = 0
+  #line: Line | null = null
+
+  constructor(options: ForwardingOptions) {
+    this.#options = options
+    this.client = clientOf((call) => this.#call(call))
+  }
+
+  /** For what a client of this broker asks for: a controller on another broker checks the client's rights again. */
+  clientFor(caller: Caller): ControllerClient {
+    return clientOf((call) => this.#call({ ...call, caller }))
+  }
+
+  /**
+   * Resolves when this broker's image shows everything that was committed before the call, and at the latest after
+   * CATCH_UP_MS_MAX.
+   */
+  async caughtUp(): Promise<void> {
+    const { store, watcher } = this.#options
+    await this.#within(CATCH_UP_MS_MAX, async (signal) => {
+      const { revision } = await store.read(CONTROLLER_KEY, { signal })
+      await watcher.reached(revision, { signal })
+    })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#line !== null) await this.#drop(this.#line)
+  }
+
+  /**
+   * Sends the refused commands of a call again, to the next controller: a controller that was replaced during the call has
+   * carried out only some of them. If Java's admin client got the refusals, it would send all commands again, and report those
+   * that were carried out as failed.
+   */
+  async #call(call: ForwardedCall): Promise<Result> {
+    const { clock, timers } = this.#options
+    const deadlineMs = clock.monotonicMs() + CALL_TIMEOUT_MS
+    let result = await this.#callOnce(call, deadlineMs)
+    while (clock.monotonicMs() + SEARCH_AGAIN_MS < deadlineMs) {
+      const refused = refusedPart(call, result)
+      if (refused === null) break
+      await timers.sleep(SEARCH_AGAIN_MS)
+      result = refused.complete(await this.#callOnce(refused.call, deadlineMs))
+    }
+    return result
+  }
+
+  async #callOnce(call: ForwardedCall, deadlineMs: number): Promise<Result> {
+    const { watcher, isController, local, clock } = this.#options
+    const leftMs = deadlineMs - clock.monotonicMs()
+    const isElected = ({ controllerId }: MetadataImage): boolean => controllerId !== NO_CONTROLLER
+    const elected = (signal: AbortSignal) => watcher.until(isElected, { signal })
+    if (!isElected(watcher.image) && !(await this.#within(leftMs, elected))) return failAll(call, timedOut())
+    if (isController()) return carryOut(local, call)
+    const image = watcher.image
+    const broker = image.brokers.get(image.controllerId)
+    const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
+    // This broker's own id: its election is not complete yet, or its term has just ended.
+    if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
+    return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
+  }
+
+  async #forward(call: ForwardedCall, to: Elected & { timeoutMs: number }): Promise<Result> {
+    const line = this.#lineTo(to)
+    let connection: BrokerConnection
+    try {
+      connection = await line.opened
+    } catch {
+      // Nothing was sent, so the call can be tried again.
+      await this.#drop(line)
+      return failAll(call, notController())
+    }
+    try {
+      const value = { requestData: encodeCall(call), requestPrincipal: null, clientHostAddress: Buffer.alloc(0) }
+      const answer = await connection.requestAt(Envelope, 0, { value, timeoutMs: to.timeoutMs })
+      if (answer.errorCode !== 0) return await this.#refused(call, { line, error: errorName(answer.errorCode) })
+      const result = decodeResult(call.method, answer.responseData!)
+      // The caller finds the change in this broker's image.
+      await this.caughtUp()
+      return result
+    } catch {
+      await this.#drop(line)
+      return failAll(call, call.method === QUESTION ? notController() : timedOut())
+    }
+  }
+
+  /**
+   * Nothing was carried out. A connection that began before this broker knew that the controller controls access brought no proof
+   * that this is a broker (peer-network.ts). The next one brings it.
+   */
+  async #refused(call: ForwardedCall, { line, error }: { line: Line; error: ErrorName }): Promise<Result> {
+    if (error !== 'CLUSTER_AUTHORIZATION_FAILED') return failAll(call, new ProtocolError(error))
+    if (this.#line === line) this.#line = null
+    // Other calls still get their answers.
+    const { inFlightCount } = await line.opened
+    if (inFlightCount === 0) await this.#drop(line)
+    await this.caughtUp()
+    const isOutdated = this.#options.watcher.image.revision > line.revision
+    return failAll(call, isOutdated ? notController() : new ProtocolError(error))
+  }
+
+  /** Whether the wait ended in time. False at once if too many calls are waiting. */
+  async #within(timeoutMs: number, wait: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> {
+    if (this.#waiting >= WAITING_MAX) return false
+    this.#waiting += 1
+    const late = new AbortController()
+    const timer = this.#options.timers.after(timeoutMs, () => late.abort())
+    const isOver = wait(late.signal).then(
+      () => true,
+      () => false,
+    )
+    return isOver.finally(() => {
+      timer.cancel()
+      this.#waiting -= 1
+    })
+  }
+
+  #lineTo(to: Elected): Line {
+    if (this.#line?.controllerEpoch === to.controllerEpoch) return this.#line
+    const { network, clock, timers, brokerId, watcher } = this.#options
+    const { host, port, controllerEpoch } = to
+    const end = new AbortController()
+    const { signal } = end
+    const clientId = `broker-${brokerId}-controller`
+    const opened = BrokerConnection.open({ host, port, network, clock, timers, clientId, signal })
+    const line = { controllerEpoch, revision: watcher.image.revision, opened, end }
+    this.#line = line
+    const drop = (): Promise<void> => this.#drop(line)
+    opened.then(({ closed }) => closed).then(drop, drop)
+    // While no controller is elected, the answer may still arrive.
+    const isReplaced = (image: MetadataImage): boolean =>
+      image.controllerId !== NO_CONTROLLER && image.controllerEpoch !== controllerEpoch
+    watcher.until(isReplaced, { signal }).then(drop, () => undefined)
+    return line
+  }
+
+  /** Ends the calls on this connection only. There may already be a connection to the next controller. */
+  async #drop(line: Line): Promise<void> {
+    if (this.#line === line) this.#line = null
+    line.end.abort()
+    const connection = await line.opened.catch(() => null)
+    await connection?.[Symbol.asyncDispose]()
+  }
+}

@@ -1,0 +1,39 @@
+/**
+ * Gives producer ids to this broker's clients, each id once. Gets them from the controller in blocks. The unused ids of a block
+ * are lost when the broker stops, as in Kafka.
+ */
+import { ProtocolError } from '@ottla/protocol'
+import type { ControllerClient } from './controller-client.ts'
+
+export class ProducerIds {
+  readonly #controller: Pick<ControllerClient, 'allocateProducerIds'>
+  #next = 0
+  #left = 0
+  /** All callers that need a new block share one allocation. */
+  #allocating: Promise<void> | null = null
+
+  constructor(controller: Pick<ControllerClient, 'allocateProducerIds'>) {
+    this.#controller = controller
+  }
+
+  /** Throws COORDINATOR_LOAD_IN_PROGRESS if it gets no block. Older producers fail for good on other errors (KAFKA-14417). */
+  async next(): Promise<number> {
+    while (this.#left === 0) {
+      this.#allocating ??= this.#allocate()
+      await this.#allocating
+    }
+    this.#left--
+    return this.#next++
+  }
+
+  async #allocate(): Promise<void> {
+    try {
+      const block = await this.#controller.allocateProducerIds()
+      if (block instanceof ProtocolError) throw new ProtocolError('COORDINATOR_LOAD_IN_PROGRESS', block.message)
+      this.#next = block.first
+      this.#left = block.count
+    } finally {
+      this.#allocating = null
+    }
+  }
+}

@@ -1,0 +1,24 @@
+/** Opens the etcd that `metadata.store` names, with the password from its file. */
+
+import { decodeText } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import { type EtcdStore, type EtcdStoreOptions, openEtcdStore } from '@ottla/metadata/etcd'
+import type { EtcdPlace } from '../config.ts'
+
+type Ports = Pick<EtcdStoreOptions, 'clock' | 'timers' | 'backgroundThreads' | 'logger'> & { readonly disk: Disk }
+
+/** Rejects with DiskError if a file cannot be read, with StoreUnavailable, or with StoreBroken. */
+export async function openConfiguredEtcd(place: EtcdPlace, { disk, ...ports }: Ports): Promise<EtcdStore> {
+  const { addresses, prefix, compacts, tls } = place
+  return openEtcdStore({ ...ports, addresses, prefix, compacts, tls, account: accountOf(place, disk) })
+}
+
+/** The file may have any encoding. Throws DiskError. */
+export function accountOf({ account }: Pick<EtcdPlace, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
+  return account && { user: account.user, password: passwordOf(account.password, disk) }
+}
+
+function passwordOf(password: { text: string } | { file: string }, disk: Disk): string {
+  if ('text' in password) return password.text
+  return decodeText(disk.readFile(password.file)).text.split(/\r?\n/, 1)[0]!
+}

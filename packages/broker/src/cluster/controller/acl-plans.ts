@@ -1,0 +1,31 @@
+/** Creates and deletes entries of access control lists. Pure; Kafka's errors. */
+
+import { aclKey, encodeAcl, findAcls, type MetadataImage } from '@ottla/metadata'
+import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
+import { cut, type Plan } from './plan.ts'
+
+/** Kafka's limit for one request. */
+const ACLS_CHANGED_MAX = 10_000
+
+/** One plan for each entry. An entry that exists, or that the request names twice, is created once. */
+export function planCreateAcls(image: MetadataImage, acls: readonly Acl[]): (Plan<null> | ProtocolError)[] {
+  if (acls.length > ACLS_CHANGED_MAX) return acls.map(tooMany)
+  const known = new Set(image.acls.keys())
+  return acls.map((acl) => {
+    const key = aclKey(acl)
+    if (known.has(key)) return { sets: [], success: null }
+    known.add(key)
+    return { sets: [{ ifRevision: [], puts: [{ key, value: encodeAcl() }], deletes: [] }], success: null }
+  })
+}
+
+export function planDeleteAcls(image: MetadataImage, filters: readonly AclFilter[]): Plan<Acl[][]> | ProtocolError {
+  const found = filters.map((filter) => findAcls(image, filter))
+  const deletes = [...new Set(found.flat().map(aclKey))]
+  if (deletes.length > ACLS_CHANGED_MAX) return tooMany()
+  return { sets: deletes.length === 0 ? [] : cut({ ifRevision: [], puts: [], deletes }), success: found }
+}
+
+function tooMany(): ProtocolError {
+  return new ProtocolError('INVALID_REQUEST', `A request may change ${ACLS_CHANGED_MAX} ACLs at most`)
+}

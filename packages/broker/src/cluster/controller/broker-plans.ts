@@ -1,0 +1,161 @@
+/** Registration of brokers, and blocks of producer ids. Pure. */
+
+import {
+  brokerKey,
+  type ChangeSet,
+  CLUSTER_KEY,
+  encodeBroker,
+  encodeCluster,
+  encodeFeatures,
+  encodeProducerIds,
+  encodeSupports,
+  FEATURES_KEY,
+  featureRanges,
+  type MetadataImage,
+  PRODUCER_IDS_KEY,
+  type SupportedFeature,
+  sessionKey,
+  supportsKey,
+  type Uuid,
+} from '@ottla/metadata'
+import type { ProducerIdBlock, RegisterBroker } from '../commands/controller-client.ts'
+import { possibleLeaders } from './partition-change.ts'
+import type { Plan } from './plan.ts'
+
+/** Kafka's size of a block. Ids that a broker has not used when it stops are lost. */
+export const PRODUCER_ID_BLOCK = 1000
+/** The logs that a registration lists as intact: 660 KB at worst, which fits into a commit. Further ones are treated as lost. */
+export const INTACT_LOGS_MAX = 20_000
+
+/**
+ * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. The broker is fenced until it has
+ * a session, and no other process with this id may have one. The controller then moves the partitions that it led.
+ */
+export function planRegisterBroker(
+  image: MetadataImage,
+  command: RegisterBroker,
+  { newClusterId }: { newClusterId: () => Uuid },
+): ChangeSet {
+  const {
+    id,
+    incarnation,
+    rack,
+    listeners,
+    directories,
+    features,
+    controlsAccess = false,
+    protection,
+    machine,
+    cordoned = [],
+  } = command
+  const before = image.brokers.get(id)
+  const isFirst = image.clusterId === ''
+  const isAnyMissing = (before?.directories ?? []).some((one) => !directories.includes(one))
+  const lostData = before?.lostData === true || isAnyMissing || outdatedDirectories(image, command).length > 0
+  const stoppedUncleanly = before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch
+  const past = { lostData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
+  const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, ...past }
+  const ranges = featureRanges(features)
+  const supports = {
+    incarnation,
+    ranges,
+    controlsAccess,
+    ...(protection && { protection }),
+    ...(typeof machine === 'string' && { machine }),
+    cordoned,
+  }
+  return {
+    ifRevision: [
+      // The broker has checked that it supports these finalized levels.
+      isFirst ? { key: CLUSTER_KEY, revision: 0 } : { key: FEATURES_KEY, revision: Math.max(image.features.epoch, 0) },
+      { key: brokerKey(id), revision: before?.revision ?? 0 },
+      { key: sessionKey(id), revision: 0 },
+    ],
+    puts: [
+      ...(isFirst ? formattedCluster(newClusterId(), features) : []),
+      { key: brokerKey(id), value: encodeBroker(broker) },
+      { key: supportsKey(id), value: encodeSupports(supports) },
+    ],
+    deletes: [],
+  }
+}
+
+/**
+ * The logs that a broker with lost data has in a log directory of the current generation, of the partitions that it may lead. A log
+ * that an earlier, unfinished start has found lost stays so: that start may have created it empty.
+ */
+function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
+  const { id, directories, hasLog = () => false } = command
+  const before = image.brokers.get(id)
+  const used = [...(image.brokerData.get(id)?.directories.keys() ?? before?.directories ?? [])]
+  const outdated = outdatedDirectories(image, command)
+  const current = directories.filter((one) => used.includes(one) && !outdated.includes(one))
+  const intact = new Map<Uuid, Set<number>>()
+  let count = 0
+  for (const { id: topicId, name: topicName, partitions } of image.topicsById.values()) {
+    for (const partition of partitions) {
+      const { index } = partition
+      if (partition.replicas.length === 1 || !possibleLeaders(partition).includes(id)) continue
+      if (before?.lostData === true && before.intactLogs?.get(topicId)?.has(index) !== true) continue
+      if (!current.some((directory) => hasLog(directory, { topicName, index }))) continue
+      intact.set(topicId, (intact.get(topicId) ?? new Set<number>()).add(index))
+      if (++count === INTACT_LOGS_MAX) return intact
+    }
+  }
+  return intact
+}
+
+/**
+ * The ids of the log directories whose data are older than when the broker ran last: they were restored from a copy. What a
+ * directory holds that the broker did not have then does not count, because the broker was in sync without it.
+ */
+export function outdatedDirectories(
+  image: MetadataImage,
+  { id, directories, generations }: Pick<RegisterBroker, 'id' | 'directories' | 'generations'>,
+): Uuid[] {
+  const known = image.brokerData.get(id)
+  if (known === undefined) return []
+  return directories.filter((one) => known.directories.has(one) && (generations.get(one) ?? 0) < known.generation)
+}
+
+/**
+ * The paths of the log directories that the broker had and does not have now, by their ids. A directory that only an earlier version
+ * has registered has no known path. Asked before the broker registers.
+ */
+export function missingDirectories(
+  image: MetadataImage,
+  { id, directories }: Pick<RegisterBroker, 'id' | 'directories'>,
+): ReadonlyMap<Uuid, string> {
+  const registered = image.brokers.get(id)?.directories ?? []
+  const { directories: used = [], missing = [] } = image.brokerData.get(id) ?? {}
+  const known = new Map([...registered.map((one) => [one, `directory.id=${one}`] as const), ...missing, ...used])
+  for (const one of directories) known.delete(one)
+  return known
+}
+
+/** The first broker of a cluster writes the cluster id and the initial feature levels. */
+function formattedCluster(clusterId: Uuid, features: readonly SupportedFeature[]): { key: string; value: string }[] {
+  const levels = new Map(features.map(({ name, initialLevel }) => [name, initialLevel]))
+  return [
+    { key: CLUSTER_KEY, value: encodeCluster(clusterId) },
+    { key: FEATURES_KEY, value: encodeFeatures(levels) },
+  ]
+}
+
+/**
+ * A block starts after the last one, and not below the present time in ms. So no id is given twice after the store was restored from a
+ * backup, while producers live on that have got their ids since. And a log that was copied from another cluster, or from Apache Kafka,
+ * knows other ids than those that this cluster gives. With a used id, the first records of a new producer could be taken for
+ * duplicates. If a clock is wrong, the revision helps where the restored store has a raised one.
+ */
+export function planProducerIds(image: MetadataImage, nowMs: number): Plan<ProducerIdBlock> {
+  const { next, revision } = image.producerIds
+  const first = Math.max(next, nowMs, image.revision * PRODUCER_ID_BLOCK)
+  const value = encodeProducerIds(first + PRODUCER_ID_BLOCK)
+  const set = {
+    ifRevision: [{ key: PRODUCER_IDS_KEY, revision }],
+    puts: [{ key: PRODUCER_IDS_KEY, value }],
+    deletes: [],
+  }
+  return { sets: [set], success: { first, count: PRODUCER_ID_BLOCK } }
+}

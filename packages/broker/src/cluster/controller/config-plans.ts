@@ -1,0 +1,267 @@
+/** Changes the configuration of topics, brokers, groups and client metrics. Pure; Kafka's errors. */
+
+import {
+  type ConfigResourceType,
+  configDocumentKey,
+  createdRevisionOf,
+  dynamicConfig,
+  encodeConfig,
+  encodeTopic,
+  levelForLinks,
+  type MetadataImage,
+  topicKey,
+  topicNameProblem,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import {
+  BROKER_KEYS,
+  type BrokerConfig,
+  brokenRules,
+  CLIENT_METRICS_RESOURCE_KEYS,
+  type ConfigKey,
+  clientMetricsConfigProblem,
+  dynamicBrokerKey,
+  dynamicBrokerProblem,
+  GROUP_RESOURCE_KEYS,
+  groupConfigProblem,
+  groupValue,
+  isDiskless,
+  items,
+  LINK_RESOURCE_KEYS,
+  linkConfigProblem,
+  TOPIC_KEYS,
+  TopicConfig,
+  VALUE_LENGTH_MAX,
+} from '../../config.ts'
+import type { AlterConfig, ConfigChange } from '../commands/controller-client.ts'
+import { CORDONED_SETTING, EVERY_DIRECTORY } from './cordoned-brokers.ts'
+import { checkInternalPolicy } from './internal-topics.ts'
+import { attempt, type Plan } from './plan.ts'
+import { checkTiering, checkTopicConfigs } from './topic-plans.ts'
+
+type Values = ReadonlyMap<string, string>
+
+/** Settings of topics in earlier versions of Kafka. Scripts may still remove them. */
+const FORMER_KEYS: ReadonlySet<string> = new Set([
+  'message.downconversion.enable',
+  'message.format.version',
+  'message.timestamp.difference.max.ms',
+])
+
+export function planAlterConfig(
+  image: MetadataImage,
+  command: AlterConfig,
+  config: BrokerConfig,
+): Plan<null> | ProtocolError {
+  return attempt(() => {
+    checkLengths(command.changes)
+    const sets = command.type === 'topic' ? alterTopic(image, command, config) : alterResource(image, command, config)
+    return { sets, success: null }
+  })
+}
+
+function checkLengths(changes: readonly ConfigChange[]): void {
+  const long = changes.find(({ value }) => value !== null && value.length > VALUE_LENGTH_MAX)
+  if (long === undefined) return
+  throw new ProtocolError('INVALID_CONFIG', `The configuration value of ${long.key} is longer than ${VALUE_LENGTH_MAX}`)
+}
+
+/** Checks the values before the existence of the topic, as Kafka does. */
+function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerConfig): Plan<null>['sets'] {
+  const problem = topicNameProblem(command.name)
+  if (problem !== null) throw new ProtocolError('INVALID_TOPIC_EXCEPTION', problem)
+  const topic = image.topicsByName.get(command.name)
+  const own: Values = topic?.configs ?? new Map()
+  const effective = new TopicConfig(config, own)
+  const configs = changed(command, own, {
+    keyOf: (name) => TOPIC_KEYS.get(name),
+    current: (key) => effective.text(key.name) ?? '',
+  })
+  checkTopicConfigs(configs, config)
+  if (topic === undefined) {
+    throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The topic '${command.name}' does not exist.`)
+  }
+  if (sameValues(configs, own)) return []
+  checkMirror(own, configs)
+  checkDiskless(own, configs)
+  checkTiering(image, { before: own, after: configs }, config)
+  checkInternalPolicy(topic.name, { before: own, after: configs }, config)
+  const { id, name, revision, partitions } = topic
+  const value = encodeTopic({
+    name,
+    configs,
+    partitionCount: partitions.length,
+    createdRevision: createdRevisionOf(topic),
+  })
+  return [{ ifRevision: [{ key: topicKey(id), revision }], puts: [{ key: topicKey(id), value }], deletes: [] }]
+}
+
+function alterResource(image: MetadataImage, command: AlterConfig, config: BrokerConfig): Plan<null>['sets'] {
+  const type = command.type as ConfigResourceType
+  const { values: own, revision } = dynamicConfig(image, type, command.name)
+  const values = changed(command, own, {
+    keyOf: (name) => KEY_OF[type](name),
+    current: (key) => own.get(key.name) ?? behind(type, key, config),
+  })
+  if (type === 'link') checkLink(image, command.name, values)
+  else checkResource(command, { own, values }, config)
+  if (type === 'broker') checkCordoned(image, command)
+  if (sameValues(values, own)) return []
+  const key = configDocumentKey(type, command.name)
+  const ifRevision = [{ key, revision }]
+  if (values.size === 0) return [{ ifRevision, puts: [], deletes: [key] }]
+  return [{ ifRevision, puts: [{ key, value: encodeConfig(values) }], deletes: [] }]
+}
+
+const KEY_OF: { readonly [T in ConfigResourceType]: (name: string) => ConfigKey | undefined } = {
+  broker: dynamicBrokerKey,
+  group: (name) => GROUP_RESOURCE_KEYS.get(name),
+  'client-metrics': (name) => CLIENT_METRICS_RESOURCE_KEYS.get(name),
+  link: (name) => LINK_RESOURCE_KEYS.get(name),
+}
+
+/** The value that applies if the resource has none of its own. */
+function behind(type: ConfigResourceType, key: ConfigKey, config: BrokerConfig): string {
+  if (type === 'group') return groupValue(key, new Map(), config)
+  const isStatic = type === 'broker' && BROKER_KEYS.has(key.name)
+  return (isStatic ? config.text(key.name) : key.defaultValue) ?? ''
+}
+
+function checkLink(image: MetadataImage, name: string, values: Values): void {
+  const wrongName = topicNameProblem(name)
+  if (wrongName !== null) throw new ProtocolError('INVALID_REQUEST', `Cannot name a link "${name}": ${wrongName}`)
+  const problem = values.size === 0 ? null : linkConfigProblem(values)
+  if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
+  if (values.size > 0) {
+    checkLevel(image)
+    return
+  }
+  const mirror = image.topicsById.values().find(({ configs }) => configs.get('mirror.link') === name)
+  if (mirror === undefined) return
+  const advice = 'promote or delete the topics of the link first'
+  throw new ProtocolError('INVALID_REQUEST', `The topic "${mirror.name}" is a mirror of the link: ${advice}`)
+}
+
+function checkLevel({ features }: MetadataImage): void {
+  const level = levelForLinks(features)
+  if (level === null) return
+  const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
+  throw new ProtocolError('UNSUPPORTED_VERSION', `Links need a higher feature level of this cluster. ${advice}`)
+}
+
+/** A topic becomes a mirror when it is created, and is one, of the same source, until its copy has ended. */
+function checkMirror(before: Values, after: Values): void {
+  const setting = ['mirror.link', 'mirror.source.id'].find((name) => before.get(name) !== after.get(name))
+  if (setting === undefined || (!after.has(setting) && before.has('mirror.promote'))) return
+  const reason = before.has('mirror.link')
+    ? 'the topic is promoted with ottla link promote'
+    : 'only a link makes mirrors (ottla link create)'
+  throw new ProtocolError('INVALID_CONFIG', `Cannot change ${setting}: ${reason}`)
+}
+
+function checkDiskless(before: Values, after: Values): void {
+  if (isDiskless(before) === isDiskless(after)) return
+  const advice = 'create another topic, and copy the records'
+  throw new ProtocolError('INVALID_CONFIG', `diskless.enable is fixed when the topic is created: ${advice}`)
+}
+
+function checkResource(
+  command: AlterConfig,
+  { own, values }: { own: Values; values: Values },
+  config: BrokerConfig,
+): void {
+  switch (command.type) {
+    case 'broker':
+      checkBroker(command, { own, values }, config)
+      return
+    case 'group': {
+      if (command.name === '') throw new ProtocolError('INVALID_REQUEST', 'Default group resources are not allowed.')
+      const problem = groupConfigProblem(values, config)
+      if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
+      return
+    }
+    default: {
+      if (command.name === '') throw new ProtocolError('INVALID_REQUEST', "Subscription name can't be empty")
+      const problem = clientMetricsConfigProblem(values)
+      if (problem !== null) throw new ProtocolError(problem.error, problem.message)
+    }
+  }
+}
+
+function checkBroker(
+  command: AlterConfig,
+  { own, values }: { own: Values; values: Values },
+  config: BrokerConfig,
+): void {
+  const isForAll = command.name === ''
+  // The settings of the broker that is changed, as far as this broker knows them. The static settings are this broker's own.
+  const withOwn = (changed: Values): BrokerConfig =>
+    config.withDynamic(isForAll ? { cluster: changed, broker: new Map() } : { broker: changed })
+  const before = withOwn(own)
+  const names = new Set([...own.keys(), ...values.keys(), ...command.changes.map(({ key }) => key)])
+  for (const name of names) {
+    const value = values.get(name) ?? null
+    const isNamed = command.changes.some(({ key }) => key === name)
+    if (!isNamed && value === (own.get(name) ?? null)) continue
+    const problem = dynamicBrokerProblem({ name, value, cluster: isForAll }, before)
+    if (problem !== null) throw new ProtocolError('INVALID_REQUEST', problem)
+  }
+  // A combination of values that a broker refuses at its start is refused here too.
+  const known = brokenRules(before)
+  const broken = brokenRules(withOwn(values)).find((problem) => !known.includes(problem))
+  if (broken !== undefined) throw new ProtocolError('INVALID_REQUEST', broken)
+}
+
+/** Kafka refuses names of directories that the broker does not have. */
+function checkCordoned(image: MetadataImage, { name, changes }: AlterConfig): void {
+  const wanted = changes.find(({ key, operation }) => key === CORDONED_SETTING && operation !== 'delete')
+  const directories = image.brokerData.get(Number(name))?.directories
+  if (wanted === undefined || directories === undefined) return
+  const known = [EVERY_DIRECTORY, ...directories.values()]
+  const unknown = items(wanted.value!).find((path) => !known.includes(path))
+  if (unknown === undefined) return
+  const advice = `it has ${[...directories.values()].join(', ')}`
+  throw new ProtocolError('INVALID_REQUEST', `Broker ${name} has no log directory "${unknown}": ${advice}`)
+}
+
+interface Lookups {
+  readonly keyOf: (name: string) => ConfigKey | undefined
+  /** The effective value, from which APPEND and SUBTRACT start. */
+  readonly current: (key: ConfigKey) => string
+}
+
+/** The resource's own values after the changes, not yet checked. */
+function changed(command: AlterConfig, own: Values, lookups: Lookups): Map<string, string> {
+  const { keyOf } = lookups
+  // The settings of a mirror are its link's: a client that replaces all others does not know them.
+  const kept = command.complete ? [...own].filter(([name]) => name.startsWith('mirror.')) : own
+  const values = new Map(kept)
+  for (const change of command.changes) {
+    if (change.operation === 'delete') {
+      const isMisspelt = !own.has(change.key) && !FORMER_KEYS.has(change.key) && keyOf(change.key) === undefined
+      // The name stays, so that the check refuses it as it does when a value is set.
+      if (isMisspelt) values.set(change.key, '')
+      else values.delete(change.key)
+    }
+    // Kafka drops blanks around values of every type.
+    else if (change.operation === 'set') values.set(change.key, change.value!.trim())
+    else values.set(change.key, changedList(change, lookups))
+  }
+  return values
+}
+
+function changedList(change: ConfigChange, { keyOf, current }: Lookups): string {
+  const key = keyOf(change.key)
+  if (key?.type !== 'list') {
+    const verb = change.operation.toUpperCase()
+    throw new ProtocolError('INVALID_CONFIG', `Can't ${verb} to key ${change.key} because its type is not LIST.`)
+  }
+  const before = items(current(key))
+  const named = items(change.value!)
+  if (change.operation === 'subtract') return before.filter((item) => !named.includes(item)).join(',')
+  return [...before, ...named.filter((item, i) => !before.includes(item) && named.indexOf(item) === i)].join(',')
+}
+
+function sameValues(a: Values, b: Values): boolean {
+  return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value)
+}

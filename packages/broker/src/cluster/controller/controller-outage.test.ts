@@ -1,0 +1,46 @@
+/** The controller on a store that answers questions and refuses changes, as an etcd that is full does. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { brokerKey, CONTROLLER_KEY, type CommitOutcome, type CommitRequest, encodeBroker } from '@ottla/metadata'
+import { MemoryStore } from '@ottla/metadata/memory'
+import { ProtocolError } from '@ottla/protocol'
+import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import type { CreateTopic } from '../commands/controller-client.ts'
+
+const NOW = { validateOnly: false }
+
+/** While it has a pause, what a controller commits is refused after it: the outcome is not known. */
+class FullStore extends MemoryStore {
+  pause: (() => Promise<void>) | null = null
+
+  override async commit(request: CommitRequest): Promise<CommitOutcome> {
+    const isOfController = request.ifRevision.some(({ key }) => key === CONTROLLER_KEY)
+    if (this.pause === null || !isOfController) return super.commit(request)
+    await this.pause()
+    return { type: 'unknown' }
+  }
+}
+
+const topic = (name: string): CreateTopic => {
+  return { name, partitionCount: 1, replicationFactor: 1, assignments: [], configs: [] }
+}
+
+test('while the store refuses to fence a dead broker, whoever asks for something is told in time', async () => {
+  const store = new FullStore()
+  await using broker = await oneBroker({ store, others: [plaintext(2)] })
+  await broker.client.createTopics([topic('a')], NOW)
+  await broker.timers.run(10_000)
+  store.pause = () => broker.timers.sleep(1000)
+  const { id: _, revision: __, ...dead } = broker.image().brokers.get(2)!
+  await store.commit({ ifRevision: [], puts: [{ key: brokerKey(3), value: encodeBroker(dead) }], deletes: [] })
+  await broker.timers.run(3000)
+  const answers: unknown[] = []
+  void broker.client.createTopics([topic('b')], NOW).then(([outcome]) => answers.push(outcome))
+  void broker.client.listReassignments(null).then((outcome) => answers.push(outcome))
+  await broker.timers.run(10_000)
+  const inTime = answers.map((outcome) => (outcome instanceof ProtocolError ? outcome.error : outcome))
+  store.pause = null
+  await broker.timers.run(2000)
+  assert.deepEqual(inTime, ['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'])
+  assert.equal(broker.image().brokers.get(3)!.fenced, true)
+})

@@ -1,0 +1,425 @@
+/**
+ * The controller: it alone changes topics, partitions, settings and producer ids, and fences and unfences brokers
+ * (ARCHITECTURE.md, decision 7). Each broker of a cluster has a Controller; the elected one acts, and the others answer
+ * NOT_CONTROLLER. `controller-election.ts` elects, `reconciler.ts` reacts to brokers that come and go.
+ *
+ * It carries out one operation at a time: plan (pure) on the newest image, commit, wait until the image shows the change,
+ * answer.
+ */
+
+import { aborted, assert, deferred, type Random } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import {
+  type ChangeSet,
+  type CommitOutcome,
+  type MetadataImage,
+  type MetadataStore,
+  type MetadataWatcher,
+  newUuid,
+  type SupportedFeature,
+  type TokenImage,
+  type Uuid,
+} from '@ottla/metadata'
+import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import {
+  type AlterConfig,
+  type AlterQuotas,
+  type AlterToken,
+  type ControllerClient,
+  type CreatedTopic,
+  type CreatePartitions,
+  type CreateToken,
+  type CreateTopic,
+  type ElectedPartition,
+  type ElectLeaders,
+  type FeatureUpdate,
+  type MutationOptions,
+  notController,
+  type Outcome,
+  type PaidOptions,
+  type ProducerIdBlock,
+  type ScramChange,
+  timedOut,
+} from '../commands/controller-client.ts'
+import { type Bill, type Paused, type Payer, withPause } from '../commands/mutation-quota.ts'
+import type {
+  AlteredPartition,
+  AlteredReassignment,
+  AlterPartitions,
+  AlterReassignments,
+  FailedLogs,
+  RunningReassignment,
+} from '../commands/partition-commands.ts'
+import { planCreateAcls, planDeleteAcls } from './acl-plans.ts'
+import { planProducerIds } from './broker-plans.ts'
+import { planAlterConfig } from './config-plans.ts'
+import { ControllerElection } from './controller-election.ts'
+import { planFailedLogs } from './failed-log-plans.ts'
+import { planUpdateFeatures } from './feature-plans.ts'
+import { planAlterPartitions } from './isr-plans.ts'
+import { IsrRequests } from './isr-requests.ts'
+import { planBalanceLeaders, planElectLeaders, type Recovery } from './leader-election-plans.ts'
+import { planUnregisterBroker } from './liveness-plans.ts'
+import { MetadataWriter } from './metadata-writer.ts'
+import type { PartitionChangeCounters } from './partition-change-counters.ts'
+import { type Plan, pack } from './plan.ts'
+import { planAlterQuotas } from './quota-plans.ts'
+import { planAlterReassignments, runningReassignments } from './reassignment-plans.ts'
+import { Reconciler } from './reconciler.ts'
+import type { ReplicaLogQuestions } from './replica-log-questions.ts'
+import { planScramChange } from './scram-plans.ts'
+import { planAlterToken, planCreateToken, planRemoveExpiredTokens, type TokenPlanning } from './token-plans.ts'
+import {
+  type PlanningContext,
+  planCreatePartitions,
+  planCreateTopics,
+  planDeleteTopic,
+  planRemoveGarbage,
+} from './topic-plans.ts'
+import { electUncleanly } from './unclean-elections.ts'
+
+export interface ControllerOptions extends WithProbes {
+  readonly store: MetadataStore
+  readonly watcher: MetadataWatcher
+  readonly brokerId: number
+  /** What this process can work at. */
+  readonly features: readonly SupportedFeature[]
+  /** Whether the disk takes names that differ only in case for the same. Left out: it does not. */
+  readonly ignoresCase?: boolean
+  /** Charges clients for the partitions of one request. Left out: clients have no quotas. */
+  readonly billOf?: (payer: Payer) => Bill
+  /** With the dynamic changes of the newest image. */
+  readonly config: () => BrokerConfig
+  /** Asks brokers what their replicas have, before an unclean recovery or election. */
+  readonly replicaLogs: Pick<ReplicaLogQuestions, 'ask'>
+  readonly random: Random
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  /** Elections cannot go on: the store failed. */
+  readonly onFailure: (error: unknown) => void
+}
+
+const OPERATIONS_WAITING_MAX = 1000
+/** The longest delay of a timer: 24 days. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+const CONFLICT: CommitOutcome = { type: 'conflict' }
+
+export class Controller implements ControllerClient, AsyncDisposable {
+  readonly #options: ControllerOptions
+  readonly #stop = new AbortController()
+  readonly #writer: MetadataWriter
+  readonly #election: ControllerElection
+  readonly #isrRequests: IsrRequests
+  /** A new one for each term as controller; null between the terms. */
+  #term: Reconciler | null = null
+  #elected = deferred<void>()
+  #lastOperation: Promise<unknown> = Promise.resolve()
+  #operationsWaiting = 0
+  #electing: Promise<void> = Promise.resolve()
+
+  constructor(options: ControllerOptions) {
+    const stopping = this.#stop.signal
+    this.#options = options
+    this.#writer = new MetadataWriter({ ...options, stopping })
+    this.#election = new ControllerElection({
+      ...options,
+      stopping,
+      catchUp: () => this.#writer.catchUp(),
+      serve: (epoch, ended) => this.#serve(epoch, ended),
+    })
+    this.#isrRequests = new IsrRequests({ timers: options.timers, alter: (requests) => this.#alterIsr(requests) })
+  }
+
+  /**
+   * Takes part in controller elections from now on. Called once, when other brokers can reach this one, or will be able to
+   * soon.
+   */
+  stand(): void {
+    this.#electing = this.#election.run().catch((error) => this.#failed(error))
+  }
+
+  /** For the metrics: what this controller has changed at partitions. */
+  get changes(): PartitionChangeCounters {
+    return this.#writer.changes
+  }
+
+  get isActive(): boolean {
+    return this.#term !== null
+  }
+
+  /** Resolves when this broker is the controller for the first time, or again. */
+  elected(): Promise<void> {
+    return this.#elected.promise
+  }
+
+  createTopics(commands: readonly CreateTopic[], options: MutationOptions): Promise<Outcome<CreatedTopic>[]> {
+    return this.#charging(options, (bill) =>
+      this.#operate(commands, (image) => planCreateTopics(image, commands, this.#planning(bill)), options),
+    )
+  }
+
+  deleteTopics(ids: readonly Uuid[], options: PaidOptions = {}): Promise<Outcome<Paused | null>[]> {
+    return this.#charging(options, (bill) =>
+      this.#operate(ids, (image) => ids.map((id) => planDeleteTopic(image, id, bill))),
+    )
+  }
+
+  createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]> {
+    return this.#charging(options, (bill) => {
+      const planning = this.#planning(bill)
+      const plan = (image: MetadataImage) => planCreatePartitions(image, commands, planning)
+      return this.#operate(commands, plan, options)
+    })
+  }
+
+  alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]> {
+    const config = this.#options.config
+    return this.#operate(commands, (image) => commands.map((one) => planAlterConfig(image, one, config())), options)
+  }
+
+  createAcls(acls: readonly Acl[]): Promise<Outcome<null>[]> {
+    return this.#operate(acls, (image) => planCreateAcls(image, acls))
+  }
+
+  deleteAcls(filters: readonly AclFilter[]): Promise<Outcome<Acl[][]>> {
+    return this.#operateOne((image) => planDeleteAcls(image, filters))
+  }
+
+  alterScramUsers(changes: readonly ScramChange[]): Promise<Outcome<null>[]> {
+    return this.#operate(changes, (image) => changes.map((change) => planScramChange(image, change)))
+  }
+
+  createToken(command: CreateToken): Promise<Outcome<TokenImage>> {
+    return this.#operateOne((image) => planCreateToken(image, command, this.#tokenPlanning()))
+  }
+
+  alterToken(command: AlterToken): Promise<Outcome<number>> {
+    return this.#operateOne((image) => planAlterToken(image, command, this.#tokenPlanning()))
+  }
+
+  alterQuotas(alterations: readonly AlterQuotas[], options: MutationOptions): Promise<Outcome<null>[]> {
+    return this.#operate(alterations, (image) => planAlterQuotas(image, alterations), options)
+  }
+
+  updateFeatures(updates: readonly FeatureUpdate[], options: MutationOptions): Promise<Outcome<null>> {
+    const { features } = this.#options
+    return this.#operateOne((image) => planUpdateFeatures(image, updates, features), options)
+  }
+
+  allocateProducerIds(): Promise<Outcome<ProducerIdBlock>> {
+    return this.#operateOne((image) => planProducerIds(image, this.#options.clock.wallMs()))
+  }
+
+  electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>> {
+    if (elections.election === 'unclean') {
+      return this.#electUncleanly(elections.partitions, { recovery: 'unclean', ended: this.#stop.signal })
+    }
+    const config = this.#options.config
+    return this.#operateOne((image) => planElectLeaders(image, elections, { config: config() }))
+  }
+
+  alterReassignments(command: AlterReassignments): Promise<Outcome<AlteredReassignment[]>> {
+    const config = this.#options.config
+    return this.#operateOne((image) => planAlterReassignments(image, command, config()))
+  }
+
+  /** Changes nothing. It waits for its turn, so that the answer shows the operations before it. */
+  listReassignments(asked: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>> {
+    return this.#operateOne((image) => ({ sets: [], success: runningReassignments(image, asked) }))
+  }
+
+  unregisterBroker(brokerId: number): Promise<Outcome<null>> {
+    const config = this.#options.config
+    return this.#operateOne((image) => planUnregisterBroker(image, brokerId, config()))
+  }
+
+  reportFailedLogs(failed: FailedLogs): Promise<Outcome<null>> {
+    const config = this.#options.config
+    return this.#operateOne((image) => planFailedLogs(image, failed, config()))
+  }
+
+  alterPartitions(request: AlterPartitions): Promise<Outcome<AlteredPartition[]>> {
+    return this.#isrRequests.ask(request)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort()
+    await this.#electing
+    await this.#lastOperation
+  }
+
+  #electUncleanly(
+    partitions: ElectLeaders['partitions'],
+    how: { recovery: Recovery; ended: AbortSignal },
+  ): Promise<Outcome<ElectedPartition[]>> {
+    return electUncleanly(partitions, {
+      ...this.#options,
+      ...how,
+      image: () => this.#options.watcher.image,
+      counters: this.changes,
+      operate: (plan) => this.#operateOne(plan),
+    })
+  }
+
+  #alterIsr(requests: readonly AlterPartitions[]): Promise<Outcome<Outcome<AlteredPartition[]>[]>> {
+    const config = this.#options.config
+    return this.#operateOne((image) => planAlterPartitions(image, requests, config()))
+  }
+
+  /** The client learns its pause when the operation is over. */
+  async #charging<Success>(
+    { payer }: PaidOptions,
+    operate: (bill: Bill | undefined) => Promise<Outcome<Success>[]>,
+  ): Promise<Outcome<Success>[]> {
+    const bill = payer && this.#options.billOf?.(payer)
+    const outcomes = await operate(bill)
+    return bill === undefined ? outcomes : withPause(outcomes, bill.pauseMs)
+  }
+
+  async #operateOne<Success>(
+    plan: (image: MetadataImage) => Plan<Success> | ProtocolError,
+    options?: MutationOptions,
+  ): Promise<Outcome<Success>> {
+    const [outcome] = await this.#operate([null], (image) => [plan(image)], options)
+    return outcome!
+  }
+
+  /** Outcomes in the order of `commands`; `plan` is called in the operation's turn. */
+  async #operate<Success>(
+    commands: readonly unknown[],
+    plan: (image: MetadataImage) => (Plan<Success> | ProtocolError)[],
+    { validateOnly }: MutationOptions = { validateOnly: false },
+  ): Promise<Outcome<Success>[]> {
+    if (this.#operationsWaiting >= OPERATIONS_WAITING_MAX) return commands.map(timedOut)
+    return this.#inTurn(async () => {
+      if (this.#writer.isBehind && !(await this.#writer.catchUpInTime())) return commands.map(timedOut)
+      const term = this.#term
+      if (term === null) return commands.map(notController)
+      // A partition without a leader waits for one operation at most, however many wait before it.
+      if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
+      const plans = plan(this.#options.watcher.image)
+      assert(plans.length === commands.length, 'Each command has a plan or an error')
+      return validateOnly ? plans.map(successOf) : this.#commitPlans(plans, term)
+    })
+  }
+
+  #inTurn<Result>(operation: () => Promise<Result>): Promise<Result> {
+    this.#operationsWaiting += 1
+    const result = this.#lastOperation.then(operation).finally(() => {
+      this.#operationsWaiting -= 1
+    })
+    // A failure is for the caller, who gets `result`. The next operation starts in any case.
+    this.#lastOperation = result.catch(() => undefined)
+    return result
+  }
+
+  /**
+   * Commits only in the term in which the plans were made. The next term begins with the removal of what an unfinished plan
+   * has left.
+   */
+  async #commitPlans<Success>(
+    plans: readonly (Plan<Success> | ProtocolError)[],
+    term: Reconciler,
+  ): Promise<Outcome<Success>[]> {
+    const outcomes = plans.map(successOf)
+    const waiting = new Set<number>()
+    const commits = pack(plans.map((plan) => (plan instanceof ProtocolError ? [] : plan.sets)))
+    for (const { finishes } of commits) for (const i of finishes) waiting.add(i)
+    for (const { set, finishes } of commits) {
+      const outcome = term.isOver ? CONFLICT : await this.#writer.commit(set, term.epoch)
+      if (outcome.type !== 'committed') {
+        for (const i of waiting) outcomes[i] = outcome.type === 'unknown' ? timedOut() : notController()
+        return outcomes
+      }
+      for (const i of finishes) waiting.delete(i)
+    }
+    return outcomes
+  }
+
+  async #serve(epoch: number, ended: AbortSignal): Promise<void> {
+    const { watcher, logger, probes } = this.#options
+    probes?.reach('controller.elected')
+    // Before the first operation: a later one may write in several commits, which would look like garbage until the last.
+    for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
+    const term = new Reconciler({
+      ...this.#options,
+      epoch,
+      ended,
+      writer: this.#writer,
+      stopping: this.#stop.signal,
+      inTurn: (operation) => this.#inTurn(operation),
+      electUncleanly: (partitions, recovery) => this.#electUncleanly(partitions, { recovery, ended }),
+      onFailure: (error) => this.#failed(error),
+    })
+    this.#term = term
+    this.#elected.resolve()
+    logger.debug('Elected controller', { controllerEpoch: epoch })
+    const upkeep = [this.#balanceLeaders(ended), this.#removeTokens(ended)].map((work) =>
+      work.catch((error) => this.#failed(error)),
+    )
+    const reconciling = term.run()
+    await aborted(ended)
+    this.#term = null
+    this.#elected = deferred()
+    await Promise.all([reconciling, ...upkeep])
+    logger.debug('No longer controller', { controllerEpoch: epoch })
+  }
+
+  /** Elects preferred leaders at each interval of the term. An election that fails is tried again at the next one. */
+  async #balanceLeaders(ended: AbortSignal): Promise<void> {
+    const { config } = this.#options
+    if (!config().boolean('auto.leader.rebalance.enable')) return
+    const intervalMs = config().int('leader.imbalance.check.interval.seconds') * 1000
+    await this.#atIntervals(intervalMs, ended, (image) => planBalanceLeaders(image, config()))
+  }
+
+  async #removeTokens(ended: AbortSignal): Promise<void> {
+    const { config, clock } = this.#options
+    const intervalMs = config().int('delegation.token.expiry.check.interval.ms')
+    await this.#atIntervals(intervalMs, ended, (image) => planRemoveExpiredTokens(image, clock.wallMs()))
+  }
+
+  async #atIntervals(
+    intervalMs: number,
+    ended: AbortSignal,
+    plan: (image: MetadataImage) => readonly ChangeSet[],
+  ): Promise<void> {
+    while (!ended.aborted) {
+      const due = deferred<void>()
+      const timer = this.#options.timers.after(Math.min(intervalMs, TIMER_MS_MAX), due.resolve)
+      await Promise.race([due.promise, aborted(ended)])
+      timer.cancel()
+      if (ended.aborted) return
+      await this.#operateOne((image) => ({ sets: plan(image), success: null }))
+    }
+  }
+
+  /** An error after the broker began to stop is a consequence of the stop, and is not reported. */
+  #failed(error: unknown): void {
+    if (!this.#stop.signal.aborted) this.#options.onFailure(error)
+  }
+
+  #tokenPlanning(): TokenPlanning {
+    const { config, clock, random } = this.#options
+    return { config: config(), nowMs: clock.wallMs(), newId: () => newUuid(random) }
+  }
+
+  #planning(bill?: Bill): PlanningContext {
+    const { config, random, ignoresCase = false } = this.#options
+    const planning = {
+      config: config(),
+      ignoresCase,
+      newTopicId: () => newUuid(random),
+      random: (below: number) => random.below(below),
+    }
+    return bill === undefined ? planning : { ...planning, bill }
+  }
+}
+
+function successOf<Success>(plan: Plan<Success> | ProtocolError): Outcome<Success> {
+  return plan instanceof ProtocolError ? plan : plan.success
+}

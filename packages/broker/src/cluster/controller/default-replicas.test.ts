@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { loadConfig } from '../../config.ts'
+import { clusterImage } from '../../testing/plan-image.ts'
+import type { CreateTopic } from '../commands/controller-client.ts'
+import { planCreateTopics } from './topic-plans.ts'
+
+interface Machines {
+  /** The machine of each broker, by id from 1 on; null for a broker that does not tell it. */
+  readonly machines: readonly (string | null)[]
+  readonly hosts?: readonly string[]
+  readonly stopped?: readonly number[]
+}
+
+function clusterOf({ machines, hosts = [], stopped = [] }: Machines): MetadataImage {
+  const brokers = machines.map((_, i) => i + 1)
+  const image = clusterImage([{ replicas: [1], isr: [1] }], { brokers, fenced: stopped })
+  const withHosts = Array.from(image.brokers.values(), (broker) => {
+    const host = hosts[broker.id - 1] ?? broker.listeners[0]!.host
+    return [broker.id, { ...broker, listeners: [{ ...broker.listeners[0]!, host }] }] as const
+  })
+  const supports = withHosts.map(([id, { incarnation }]) => {
+    const machine = machines[id - 1]
+    return [id, { incarnation, ranges: new Map(), ...(machine !== null && { machine: machine! }) }] as const
+  })
+  return { ...image, brokers: new Map(withHosts), supports: new Map(supports) }
+}
+
+/** The replicas and the `min.insync.replicas` of a new topic. */
+function created(
+  image: MetadataImage,
+  { settings = {}, command = {} }: { settings?: { [key: string]: string }; command?: Partial<CreateTopic> } = {},
+): [replicas: number, minInSync: string | undefined] {
+  const whole = { name: 'new', partitionCount: 1, replicationFactor: -1, assignments: [], configs: [], ...command }
+  const context = {
+    config: loadConfig({ overrides: settings }).config,
+    newTopicId: () => 'BBBBBBBBBBBBBBBBBBBBBQ',
+    random: () => 0,
+  }
+  const [plan] = planCreateTopics(image, [whole], context)
+  if (plan === undefined || plan instanceof ProtocolError) throw plan
+  return [plan.success.replicationFactor, plan.success.configs.get('min.insync.replicas')]
+}
+
+const THREE = clusterOf({ machines: ['a', 'b', 'c'] })
+
+test('a new topic has a replica on each machine, up to three, and of three two must be in sync', () => {
+  assert.deepEqual(created(clusterOf({ machines: ['a'] })), [1, undefined])
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'b'] })), [2, undefined])
+  assert.deepEqual(created(THREE), [3, '2'])
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c', 'd', 'e'] })), [3, '2'])
+})
+
+test('brokers on one machine are one machine', () => {
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'a'] })), [1, undefined])
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'b', 'b'] })), [2, undefined])
+  const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
+  assert.deepEqual(created(clusterOf({ machines: [null, null, null], hosts })), [1, undefined], 'they tell no machine')
+})
+
+test('a number that somebody has given wins', () => {
+  assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '1' } }), [1, undefined])
+  assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '3' } }), [3, undefined])
+  assert.deepEqual(created(THREE, { settings: { 'min.insync.replicas': '1' } }), [3, undefined])
+  assert.deepEqual(created(THREE, { command: { replicationFactor: 1 } }), [1, undefined])
+  assert.deepEqual(created(THREE, { command: { replicationFactor: 3 } }), [3, undefined])
+  const configs = [{ name: 'min.insync.replicas', value: '1' }]
+  assert.deepEqual(created(THREE, { command: { configs } }), [3, '1'])
+  const assignments = [{ index: 0, replicas: [1, 2, 3] }]
+  assert.deepEqual(created(THREE, { command: { partitionCount: -1, assignments } }), [3, undefined])
+})
+
+test('a topic that is created while a machine restarts has all its replicas', () => {
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2] })), [3, '2'])
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'b'], stopped: [1] })), [2, undefined])
+})
+
+test('a new topic takes records, also while most machines are stopped', () => {
+  assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2, 3] })), [2, undefined])
+})
+
+test('the first broker of a machine that has started again knows that the others are on it', () => {
+  const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
+  const machines = ['second boot', 'first boot', 'first boot']
+  assert.deepEqual(created(clusterOf({ machines, hosts, stopped: [2, 3] })), [1, undefined])
+})

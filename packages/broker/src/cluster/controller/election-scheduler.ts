@@ -1,0 +1,154 @@
+/**
+ * Starts the elections that compare logs, for one term of the controller, and owns the wait for unavailable candidates.
+ * `leader-election-plans.ts` says which partitions need one, and `unclean-elections.ts` carries it out.
+ *
+ * A partition waits for `unclean.recovery.timeout.ms` from when a replica in doubt could lead it. The time is not stored: a new
+ * controller starts it again, which only makes the wait longer.
+ */
+import type { Logger } from '@ottla/base/logging'
+import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import type { ElectedPartition, Outcome } from '../commands/controller-client.ts'
+import type { DueElection, Recovery } from './leader-election-plans.ts'
+
+export interface ElectionSchedulerOptions {
+  /** Asks the replicas what they have, and elects the one that has the most. */
+  readonly electUncleanly: (
+    partitions: readonly DueElection[],
+    recovery: Recovery,
+  ) => Promise<Outcome<ElectedPartition[]>>
+  readonly config: () => BrokerConfig
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  /** The end of the term. */
+  readonly ended: AbortSignal
+  /** The store failed: the term cannot go on. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** Before an election that has failed is retried. */
+const RETRY_MS = 1000
+/** A live candidate may take this long to report its log before the wait is logged. */
+const REPORT_WAIT_MS = 5000
+/** The number of partitions that one log line names. */
+const NAMED_MAX = 10
+
+export class ElectionScheduler implements AsyncDisposable {
+  readonly #due: () => readonly DueElection[]
+  readonly #options: ElectionSchedulerOptions
+  /** The elections in progress, by `keyOf`. A call for many partitions is there for each of them. */
+  readonly #running = new Map<string, Promise<void>>()
+  /** Since when each election has been due, by `keyOf`. */
+  #dueSinceMs: ReadonlyMap<string, number> = new Map()
+  /** The due elections for which a missing report was logged, by `keyOf`. */
+  #logged = new Set<string>()
+  #timer: Timer | null = null
+
+  /** `due` returns the elections that the newest image needs. */
+  constructor(due: () => readonly DueElection[], options: ElectionSchedulerOptions) {
+    this.#due = due
+    this.#options = options
+  }
+
+  /** Starts the elections that can take place now. Does not wait for them: other partitions need leaders meanwhile. */
+  schedule(): void {
+    const { config, clock, timers, ended } = this.#options
+    this.#timer?.cancel()
+    if (ended.aborted) return
+    const [due, nowMs] = [this.#due(), clock.monotonicMs()]
+    const timeoutMs = config().int('unclean.recovery.timeout.ms')
+    const known = this.#dueSinceMs
+    this.#dueSinceMs = new Map(due.map(keyOf).map((key) => [key, known.get(key) ?? nowMs]))
+    this.#logged = this.#logged.intersection(this.#dueSinceMs)
+    const leftMs = (one: DueElection): number => this.#dueSinceMs.get(keyOf(one))! + timeoutMs - nowMs
+    const stranded = due.filter((one) => one.needsOperator && !known.has(keyOf(one)))
+    if (stranded.length > 0) this.#logStranded(stranded)
+    const idle = due.filter((one) => !one.needsOperator && !this.#running.has(keyOf(one)))
+    const { waiting = [], ...ready } = Object.groupBy(idle, (one) => stepOf(one, leftMs(one)))
+    for (const [recovery, partitions] of Object.entries(ready)) this.#start(partitions, recovery as Recovery)
+    if (waiting.length === 0) return
+    const nextMs = waiting.reduce((least, one) => Math.min(least, leftMs(one)), timeoutMs)
+    this.#timer = timers.after(Math.ceil(nextMs), () => this.schedule())
+    const added = waiting.filter((one) => !known.has(keyOf(one)))
+    if (added.length > 0) this.#logWaiting(added, timeoutMs)
+  }
+
+  /** Called after the end of the term. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#timer?.cancel()
+    await Promise.all(this.#running.values())
+  }
+
+  #start(partitions: readonly DueElection[], recovery: Recovery): void {
+    const election = this.#elect(partitions, recovery).catch(this.#options.onFailure)
+    for (const one of partitions) this.#running.set(keyOf(one), election)
+  }
+
+  async #elect(partitions: readonly DueElection[], recovery: Recovery): Promise<void> {
+    const { timers, ended, electUncleanly } = this.#options
+    const outcome = await electUncleanly(partitions, recovery)
+    const isDone = !(outcome instanceof ProtocolError) && outcome.every(({ error }) => error === null)
+    if (recovery === 'complete' && !(outcome instanceof ProtocolError)) this.#logUnreported(partitions, outcome)
+    if (!isDone) await pause(RETRY_MS, { timers, signal: ended })
+    // After an error nothing follows, because the broker stops.
+    for (const one of partitions) this.#running.delete(keyOf(one))
+    this.schedule()
+  }
+
+  #logUnreported(partitions: readonly DueElection[], outcomes: readonly ElectedPartition[]): void {
+    const { clock, config, logger } = this.#options
+    const byName = new Map(outcomes.map((outcome) => [`${outcome.topic}-${outcome.index}`, outcome]))
+    const lines: string[] = []
+    for (const one of partitions) {
+      const [key, name] = [keyOf(one), `${one.topic}-${one.index}`]
+      const replicas = byName.get(name)?.replicas
+      const waitedMs = clock.monotonicMs() - (this.#dueSinceMs.get(key) ?? Infinity)
+      if (replicas === undefined || waitedMs < REPORT_WAIT_MS || this.#logged.has(key)) continue
+      this.#logged.add(key)
+      lines.push(`${name}: ${replicas}`)
+    }
+    if (lines.length === 0) return
+    logger.warn(
+      'Partitions have no leader, because live candidates have not reported their logs after an unclean shutdown: check the disks of these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
+      {
+        timeoutMs: config().int('unclean.recovery.timeout.ms'),
+        count: lines.length,
+        replicas: lines.slice(0, NAMED_MAX).join('; '),
+      },
+    )
+  }
+
+  #logStranded(stranded: readonly DueElection[]): void {
+    this.#options.logger.warn(
+      'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all their brokers, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
+      {
+        count: stranded.length,
+        partitions: stranded.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
+      },
+    )
+  }
+
+  #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
+    this.#options.logger.warn(
+      'Partitions have no leader, because their live replicas had an unclean shutdown and other candidates are unavailable: start these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
+      {
+        brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],
+        timeoutMs,
+        count: waiting.length,
+        partitions: waiting.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
+      },
+    )
+  }
+}
+
+function stepOf({ isUnclean, awaited }: DueElection, leftMs: number): Recovery | 'waiting' {
+  if (isUnclean) return 'unclean'
+  if (leftMs <= 0) return 'timeout'
+  return awaited.length === 0 ? 'complete' : 'waiting'
+}
+
+function keyOf({ topicId, index, leaderEpoch, needsOperator }: DueElection): string {
+  return `${leaderEpoch}/${index}/${topicId}/${needsOperator === true}`
+}

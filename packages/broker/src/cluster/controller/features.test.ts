@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  applyRevision,
+  checkFinalized,
+  DocumentError,
+  encodeFeatures,
+  encodeSupports,
+  FEATURES_KEY,
+  featureRanges,
+  METADATA_FEATURE,
+  SUPPORTED_FEATURES,
+  supportsKey,
+  UnsupportedFeatureError,
+} from '@ottla/metadata'
+import { plaintext } from '../../testing/one-broker.ts'
+import { clusterImage } from '../../testing/plan-image.ts'
+import { planUpdateFeatures } from './feature-plans.ts'
+
+const levels = (entries: { readonly [name: string]: number }) => ({
+  levels: new Map(Object.entries(entries)),
+  epoch: 1,
+})
+const HIGHEST = Object.fromEntries(SUPPORTED_FEATURES.map(({ name, maxVersion }) => [name, maxVersion]))
+
+test('levels within what is supported are worked at, any other level or feature is refused by name', () => {
+  checkFinalized(levels({}), SUPPORTED_FEATURES)
+  checkFinalized(levels(HIGHEST), SUPPORTED_FEATURES)
+  for (const refused of [{ [METADATA_FEATURE]: 5 }, { 'metadata.version': 6 }, { 'of.the.future': 1 }]) {
+    const [[name, level]] = Object.entries(refused) as [[string, number]]
+    assert.throws(
+      () => checkFinalized(levels({ ...HIGHEST, ...refused }), SUPPORTED_FEATURES),
+      (error) => error instanceof UnsupportedFeatureError && error.message.includes(`${name} is at level ${level}`),
+    )
+  }
+})
+
+test('a feature that a broker has not told of is not raised', () => {
+  const ranges = new Map([...featureRanges(SUPPORTED_FEATURES)].filter(([name]) => name !== 'group.version'))
+  const changes = [1, 2, 3].map((id) => {
+    const told = id === 2 ? ranges : featureRanges(SUPPORTED_FEATURES)
+    const value = encodeSupports({ incarnation: plaintext(id).incarnation, ranges: told })
+    return { key: supportsKey(id), value, revision: 21 }
+  })
+  const image = applyRevision(clusterImage([{}]), 21, changes)
+  const update = { name: 'group.version', level: 1, direction: 'upgrade' } as const
+  assert.match(String(planUpdateFeatures(image, [update], SUPPORTED_FEATURES)), /broker 2 supports only 0/)
+  const other = { name: METADATA_FEATURE, level: 3, direction: 'upgrade' } as const
+  assert.ok('sets' in planUpdateFeatures(image, [other], SUPPORTED_FEATURES))
+})
+
+test('levels are read in their first and their present form, and a later form keeps out this version', () => {
+  const read = (value: string) =>
+    applyRevision(clusterImage([{}]), 21, [{ key: FEATURES_KEY, value, revision: 21 }]).features.levels
+  const known = new Map([[METADATA_FEATURE, 1]])
+  assert.deepEqual(read('{"v":1,"levels":{"ottla.metadata":1}}'), known)
+  assert.deepEqual(read(encodeFeatures(known)), known)
+  assert.throws(() => read('{"v":3,"levels":{}}'), DocumentError)
+})

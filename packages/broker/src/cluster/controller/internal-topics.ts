@@ -1,0 +1,129 @@
+/**
+ * The settings with which brokers create topics automatically, Kafka's internal topics among them; and which changes of internal
+ * topics are refused, because they would lose what is stored there. Pure.
+ */
+import { assert } from '@ottla/base'
+import type { TopicImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { type BrokerConfig, TopicConfig } from '../../config.ts'
+import type { CreateTopic } from '../commands/controller-client.ts'
+
+/**
+ * The command that creates a topic automatically. An internal topic without a configured replication factor gets at most as
+ * many replicas as there are brokers, so that a single broker can serve groups too.
+ */
+export function automaticTopic(name: string, config: BrokerConfig, brokerCount: number): CreateTopic {
+  const settings = INTERNAL[name]
+  if (settings === undefined) return { name, partitionCount: -1, replicationFactor: -1, assignments: [], configs: [] }
+  return {
+    name,
+    partitionCount: config.int(`${settings.prefix}.num.partitions`),
+    replicationFactor: replicationFactor(`${settings.prefix}.replication.factor`, config, brokerCount),
+    assignments: [],
+    configs: Object.entries(settings.configs).map(([key, value]) => ({ name: key, value: textOf(value, config) })),
+  }
+}
+
+/** The number of replicas that an internal topic should have; null for other topics, or if an operator has configured it. */
+export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: number): number | null {
+  const settings = INTERNAL[name]
+  if (settings === undefined) return null
+  const key = `${settings.prefix}.replication.factor`
+  return config.isSet(key) ? null : replicationFactor(key, config, brokerCount)
+}
+
+/**
+ * Throws INVALID_PARTITIONS for an internal topic: coordinators find the partition of a group or a transactional id by its hash and
+ * the number of partitions. Kafka adds the partitions, and its brokers lose the state when they start again.
+ */
+export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
+  const kept = INTERNAL[name]?.kept
+  if (kept === undefined) return
+  const reason = `with another number of partitions most of the ${kept} in it would not be found any more`
+  throw new ProtocolError('INVALID_PARTITIONS', `${name} must keep its ${partitions.length} partitions: ${reason}`)
+}
+
+/**
+ * Throws INVALID_CONFIG if a change of its own values makes an internal topic delete old records, which it must keep. A topic that
+ * does so already may keep its policy.
+ */
+export function checkInternalPolicy(
+  name: string,
+  {
+    before,
+    after,
+  }: { readonly before: ReadonlyMap<string, string> | null; readonly after: ReadonlyMap<string, string> },
+  config: BrokerConfig,
+): void {
+  const internal = INTERNAL[name]
+  if (internal?.configs['cleanup.policy'] !== 'compact' || !new TopicConfig(config, after).deleted) return
+  if (before !== null && new TopicConfig(config, before).deleted) return
+  const policy = after.get('cleanup.policy')
+  const what = policy === undefined ? 'without a value of its own' : `with ${policy}`
+  const reason = `${what} the topic would delete ${internal.kept} that have not changed for long`
+  throw new ProtocolError('INVALID_CONFIG', `${name} must keep cleanup.policy=compact: ${reason}`)
+}
+
+/** The values of a new topic: an internal one is compacted unless the caller names a policy. */
+export function withInternalPolicy(name: string, configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+  const policy = INTERNAL[name]?.configs['cleanup.policy']
+  return policy !== 'compact' || configs.has('cleanup.policy')
+    ? configs
+    : new Map([...configs, ['cleanup.policy', policy]])
+}
+
+function replicationFactor(key: string, config: BrokerConfig, brokerCount: number): number {
+  const factor = config.int(key)
+  return config.isSet(key) ? factor : Math.max(1, Math.min(factor, brokerCount))
+}
+
+interface InternalTopic {
+  readonly prefix: string
+  /** What its records hold, for messages. */
+  readonly kept: string
+  /** A string is the value; `of` names the broker key that has the value. */
+  readonly configs: { readonly [name: string]: string | { readonly of: string } }
+}
+
+const INTERNAL: { readonly [name: string]: InternalTopic } = {
+  __consumer_offsets: {
+    prefix: 'offsets.topic',
+    kept: 'groups and offsets',
+    configs: {
+      'cleanup.policy': 'compact',
+      'compression.type': 'producer',
+      'segment.bytes': { of: 'offsets.topic.segment.bytes' },
+    },
+  },
+  __transaction_state: {
+    prefix: 'transaction.state.log',
+    kept: 'transactional ids',
+    configs: {
+      'unclean.leader.election.enable': 'false',
+      'compression.type': 'uncompressed',
+      'cleanup.policy': 'compact',
+      'min.insync.replicas': { of: 'transaction.state.log.min.isr' },
+      'segment.bytes': { of: 'transaction.state.log.segment.bytes' },
+    },
+  },
+  __share_group_state: {
+    prefix: 'share.coordinator.state.topic',
+    kept: 'share groups',
+    configs: {
+      'cleanup.policy': 'delete',
+      'compression.type': 'producer',
+      'segment.bytes': { of: 'share.coordinator.state.topic.segment.bytes' },
+      'min.insync.replicas': { of: 'share.coordinator.state.topic.min.isr' },
+      // The share coordinator deletes old records by itself.
+      'retention.ms': '-1',
+      'retention.bytes': '-1',
+    },
+  },
+}
+
+function textOf(value: string | { readonly of: string }, config: BrokerConfig): string {
+  if (typeof value === 'string') return value
+  const text = config.text(value.of)
+  assert(text !== null, `Broker key "${value.of}" has a default`)
+  return text
+}

@@ -1,0 +1,59 @@
+/** AlterPartition (KIP-497, KIP-903): a leader proposes a new ISR. Pure; checks in Kafka's order. */
+
+import { isEligible, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import type { AlteredPartition, AlterIsr, AlterPartitions } from '../commands/partition-commands.ts'
+import { changePartition, withoutEarlierRequests } from './partition-change.ts'
+import { electionRules, PartitionChanges } from './partition-writes.ts'
+import type { Plan } from './plan.ts'
+
+/**
+ * The requests of several leaders as one plan, because two of them may change one partitions document. The outcome of a
+ * request is the next state of its partitions, or STALE_BROKER_EPOCH if the leader is not the registered incarnation.
+ */
+export function planAlterPartitions(
+  image: MetadataImage,
+  requests: readonly AlterPartitions[],
+  config: BrokerConfig,
+): Plan<(AlteredPartition[] | ProtocolError)[]> {
+  const changes = new PartitionChanges(image)
+  const rulesOf = electionRules(image, config)
+  const alter = (wanted: AlterIsr, leader: number): AlteredPartition => {
+    const topic = image.topicsById.get(wanted.topicId)
+    if (topic === undefined) return 'UNKNOWN_TOPIC_ID'
+    const partition = changes.get(topic.id, wanted.index)
+    if (partition === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
+    const refusal = check(image, partition, wanted, leader)
+    const isRefusedForGood = refusal === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
+    if (refusal !== null && !isRefusedForGood) return refusal
+    // An earlier copy may arrive when the replica is eligible again, but the leader may have committed records without it by then.
+    const next = isRefusedForGood
+      ? withoutEarlierRequests(partition)
+      : changePartition(partition, { isr: wanted.isr.map(({ id }) => id) }, rulesOf(topic))
+    changes.set(topic.id, next)
+    return next
+  }
+  const outcomes = requests.map(({ brokerId, brokerEpoch, partitions }) => {
+    if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return new ProtocolError('STALE_BROKER_EPOCH')
+    return partitions.map((wanted) => alter(wanted, brokerId))
+  })
+  return { sets: changes.sets(), success: outcomes }
+}
+
+function check(image: MetadataImage, partition: PartitionImage, wanted: AlterIsr, leader: number): ErrorName | null {
+  // A leader with a newer epoch than this image got it from a later controller.
+  if (wanted.leaderEpoch > partition.leaderEpoch || wanted.partitionEpoch > partition.partitionEpoch) {
+    return 'NOT_CONTROLLER'
+  }
+  if (wanted.leaderEpoch < partition.leaderEpoch) return 'FENCED_LEADER_EPOCH'
+  if (partition.leader !== leader) return 'INVALID_REQUEST'
+  if (wanted.partitionEpoch < partition.partitionEpoch) return 'INVALID_UPDATE_VERSION'
+  const ids = wanted.isr.map(({ id }) => id)
+  const isValid = ids.every((id) => partition.replicas.includes(id)) && new Set(ids).size === ids.length
+  if (!isValid || !ids.includes(leader)) return 'INVALID_REQUEST'
+  const isIneligible = wanted.isr.some(({ id, brokerEpoch }) => {
+    return !isEligible(image, id) || (brokerEpoch !== -1 && image.brokers.get(id)!.epoch !== brokerEpoch)
+  })
+  return isIneligible ? 'INELIGIBLE_REPLICA' : null
+}

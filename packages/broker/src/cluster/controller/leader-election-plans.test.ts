@@ -1,0 +1,178 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetadataImage, PartitionImage } from '@ottla/metadata'
+import { loadConfig } from '../../config.ts'
+import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
+import type { ElectLeaders } from '../commands/controller-client.ts'
+import {
+  dueElections,
+  isAnswered,
+  planBalanceLeaders,
+  planElectLeaders,
+  uncleanQuestions,
+} from './leader-election-plans.ts'
+import { placeKey } from './replica-logs.ts'
+
+const CONFIG = loadConfig({ overrides: {} }).config
+
+type Row = [
+  promise: string,
+  election: ElectLeaders['election'],
+  before: Partial<PartitionImage>,
+  fenced: readonly number[],
+  expected: [error: string | null, leader: number, leaderEpoch: number],
+]
+
+const ROWS: readonly Row[] = [
+  ['the preferred leader is elected', 'preferred', { leader: 2 }, [], [null, 1, 5]],
+  ['who leads already needs no election', 'preferred', {}, [], ['ELECTION_NOT_NEEDED', 1, 4]],
+  [
+    ...(['one out of sync cannot lead', 'preferred', { leader: 2, isr: [2, 3] }, []] as const),
+    ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
+  ],
+  [
+    ...(['one that is fenced cannot lead', 'preferred', { leader: 2 }, [1]] as const),
+    ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
+  ],
+  ['without a leader the next in sync is elected', 'preferred', { leader: -1, isr: [2, 3] }, [], [null, 2, 5]],
+  ['a partition that has a leader needs no unclean one', 'unclean', { leader: 2 }, [], ['ELECTION_NOT_NEEDED', 2, 4]],
+  ['unclean takes who is there', 'unclean', { leader: -1, isr: [], elr: [1] }, [1], [null, 2, 5]],
+  ['unclean prefers who has everything', 'unclean', { leader: -1, isr: [], elr: [3] }, [], [null, 3, 5]],
+  [
+    ...(['unclean cannot take the dead', 'unclean', { leader: -1, isr: [], elr: [1] }, [1, 2, 3]] as const),
+    ['ELIGIBLE_LEADERS_NOT_AVAILABLE', -1, 4],
+  ],
+]
+
+function elect(image: MetadataImage, elections: ElectLeaders) {
+  const asked = elections.election === 'unclean' ? uncleanQuestions(image, elections.partitions, CONFIG) : []
+  const log = { startOffset: 0, endOffset: 9, lastEpoch: 3 }
+  const known = new Map(
+    asked.map(({ topicId, index, leaderEpoch, brokerIds }) => {
+      return [placeKey(topicId, index), { leaderEpoch, states: new Map(brokerIds.map((id) => [id, log])) }]
+    }),
+  )
+  const { sets, success } = planElectLeaders(image, elections, { config: CONFIG, known })
+  return { sets, errors: success.map(({ index, error }) => [index, error]), after: written(image, sets) }
+}
+
+for (const [promise, election, before, fenced, expected] of ROWS) {
+  test(promise, () => {
+    const image = clusterImage([before], { fenced })
+    const { errors, after } = elect(image, { election, partitions: [{ topic: 't', index: 0 }] })
+    const { leader, leaderEpoch } = partitionIn(after)
+    assert.deepEqual([errors, leader, leaderEpoch], [[[0, expected[0]]], expected[1], expected[2]])
+  })
+}
+
+test('what was asked for is answered in order, also what is not there, and a partition that comes twice', () => {
+  const image = clusterImage([{ leader: 2 }, {}])
+  const asked = [['u', 0] as const, ['t', 1] as const, ['t', 0] as const, ['t', 0] as const, ['t', 9] as const]
+  const partitions = asked.map(([topic, index]) => ({ topic, index }))
+  const { errors, sets } = elect(image, { election: 'preferred', partitions })
+  assert.deepEqual(errors, [
+    [0, 'UNKNOWN_TOPIC_OR_PARTITION'],
+    [1, 'ELECTION_NOT_NEEDED'],
+    [0, null],
+    [0, 'ELECTION_NOT_NEEDED'],
+    [9, 'UNKNOWN_TOPIC_OR_PARTITION'],
+  ])
+  assert.equal(sets.length, 1)
+})
+
+test('of all partitions only those are told that needed an election', () => {
+  const image = clusterImage([{}, { leader: 2 }, { leader: 2, isr: [2] }])
+  const { errors } = elect(image, { election: 'preferred', partitions: null })
+  assert.deepEqual(errors, [
+    [1, null],
+    [2, 'PREFERRED_LEADER_NOT_AVAILABLE'],
+  ])
+})
+
+test('leaders go back to the preferred replica where it can lead, and nowhere else', () => {
+  const image = clusterImage([
+    { leader: 2 },
+    { leader: 2, isr: [2, 3] },
+    { leader: -1, isr: [], elr: [1] },
+    { replicas: [3, 1, 2], leader: 1 },
+    { replicas: [2, 1, 3], leader: 2 },
+  ])
+  const after = written(image, planBalanceLeaders(image, CONFIG))
+  assert.deepEqual(
+    after.topicsByName.get('t')!.partitions.map(({ leader }) => leader),
+    [1, 2, -1, 3, 2],
+  )
+  assert.deepEqual(planBalanceLeaders(after, CONFIG), [])
+})
+
+const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
+const PLACES = [{ topic: 't', index: 0 }]
+
+test('an unclean election takes the replica that has the most, and tells what each replica has', () => {
+  const image = clusterImage([{ leader: -1, isr: [], replicas: [1, 2, 3] }])
+  const states = new Map([
+    [1, { startOffset: 0, endOffset: 0, lastEpoch: null }],
+    [2, { startOffset: 0, endOffset: 900, lastEpoch: 3 }],
+    [3, { startOffset: 0, endOffset: 1000, lastEpoch: 3 }],
+  ])
+  const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
+  const { sets, success } = planElectLeaders(
+    image,
+    { election: 'unclean', partitions: PLACES },
+    { config: CONFIG, known },
+  )
+  assert.equal(partitionIn(written(image, sets)).leader, 3)
+  assert.equal(
+    success[0]!.replicas,
+    'broker 1 has no records; broker 2 has offsets 0 to 899, the last in leader epoch 3; broker 3 (elected) has offsets 0 to 999, the last in leader epoch 3',
+  )
+})
+
+test('answers from another leader epoch, or without a replica that has come back, do not count', () => {
+  const before = clusterImage([{ leader: -1, isr: [] }], { fenced: [3] })
+  const states = new Map([1, 2].map((id) => [id, { startOffset: 0, endOffset: 9, lastEpoch: 3 }]))
+  const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
+  const question = (image: MetadataImage) => uncleanQuestions(image, PLACES, CONFIG)[0]!
+  const isAsked = (image: MetadataImage) => isAnswered(question(image), question(before))
+  assert.ok(isAsked(before))
+  assert.ok(isAsked(clusterImage([{ leader: -1, isr: [] }], { fenced: [2, 3] })), 'broker 2 is gone')
+  assert.ok(!isAsked(clusterImage([{ leader: -1, isr: [] }])), 'broker 3 is back')
+  const restarted = { ...before.brokers.get(2)!, epoch: 99 }
+  assert.ok(!isAsked({ ...before, brokers: new Map(before.brokers).set(2, restarted) }), 'it may have lost records')
+  const later = clusterImage([{ leader: -1, isr: [], leaderEpoch: 6 }], { fenced: [3] })
+  assert.ok(!isAsked(later))
+  const plan = planElectLeaders(later, { election: 'unclean', partitions: PLACES }, { config: CONFIG, known })
+  assert.deepEqual([plan.sets, plan.success[0]!.error], [[], 'ELIGIBLE_LEADERS_NOT_AVAILABLE'])
+})
+
+test('unclean elections are due by themselves only where the topic allows them and no replica can lead cleanly', () => {
+  const due = (partition: Partial<PartitionImage>, configs = UNCLEAN, fenced: readonly number[] = [1]) => {
+    const options = { config: CONFIG, isGraceOver: true, seenSessions: new Map() }
+    return dueElections(clusterImage([partition], { configs, fenced }), options).length === 1
+  }
+  const leaderless = { leader: -1, isr: [], elr: [1] }
+  assert.ok(due(leaderless))
+  assert.ok(!due(leaderless, {} as typeof UNCLEAN))
+  assert.ok(!due(leaderless, UNCLEAN, []), 'the eligible leader replica is live')
+  assert.ok(!due(leaderless, UNCLEAN, [1, 2, 3]), 'no replica is live')
+  assert.ok(!due({ leader: 2 }))
+})
+
+test('a new controller waits with unclean elections for replicas that it has not seen go', () => {
+  const image = clusterImage([{ leader: -1, isr: [], elr: [1] }], { configs: UNCLEAN, fenced: [1] })
+  const due = (isGraceOver: boolean, seen: readonly (readonly [number, string])[]) =>
+    dueElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })
+  const { leaderEpoch } = image.topicsByName.get('t')!.partitions[0]!
+  const places = PLACES.map((place) => ({ ...place, topicId: TOPIC_ID, leaderEpoch, isUnclean: true, awaited: [1] }))
+  assert.deepEqual(due(false, []), [])
+  assert.deepEqual(due(false, [[1, image.brokers.get(1)!.incarnation]]), places)
+  assert.deepEqual(due(true, []), places)
+})
+
+test('a partition whose leader is fenced has no leader: an election that cannot take place answers with an error', () => {
+  const image = clusterImage([{ replicas: [1], isr: [1], leader: 1 }], { fenced: [1] })
+  const errorOf = (election: ElectLeaders['election']) =>
+    planElectLeaders(image, { election, partitions: PLACES }, { config: CONFIG }).success[0]!.error
+  assert.equal(errorOf('unclean'), 'ELIGIBLE_LEADERS_NOT_AVAILABLE')
+  assert.equal(errorOf('preferred'), 'PREFERRED_LEADER_NOT_AVAILABLE')
+})

@@ -1,0 +1,211 @@
+/** Leader elections on request (ElectLeaders), the regular election of preferred leaders, and elections that compare logs. Pure. */
+
+import {
+  type ChangeSet,
+  hasLeader,
+  isEligible,
+  type MetadataImage,
+  NO_LEADER,
+  type PartitionImage,
+  type TopicImage,
+  type Uuid,
+} from '@ottla/metadata'
+import type { ErrorName } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import type { ElectedPartition, ElectLeaders } from '../commands/controller-client.ts'
+import { type LivenessOptions, mayComeBack } from './liveness-plans.ts'
+import { changePartition, type ElectionRules, lastKnownElrOf, possibleLeaders } from './partition-change.ts'
+import { editPartitions, electionRules, PartitionChanges } from './partition-writes.ts'
+import type { Plan } from './plan.ts'
+import type { ReplicaQuestion } from './replica-log-questions.ts'
+import {
+  describeReplicas,
+  type KnownReplicas,
+  mostComplete,
+  placeKey,
+  type ReplicaStates,
+  recovered,
+} from './replica-logs.ts'
+
+type Election = ElectLeaders['election']
+type Places = NonNullable<ElectLeaders['partitions']>
+
+/**
+ * Which replica an election that compares logs may choose:
+ * - `complete`: the best candidate, when all candidates have reported;
+ * - `timeout`: the best candidate that has reported, because `unclean.recovery.timeout.ms` has passed;
+ * - `unclean`: as `complete`, and otherwise the best of all live replicas.
+ */
+export type Recovery = 'complete' | 'timeout' | 'unclean'
+
+/** A partition that has no leader in this leader epoch, and may get one by a comparison of logs. */
+export interface DueElection {
+  readonly topicId: Uuid
+  readonly topic: string
+  readonly index: number
+  readonly leaderEpoch: number
+  /** Whether an unclean election is allowed now. */
+  readonly isUnclean: boolean
+  /** The candidates whose brokers are unavailable. */
+  readonly awaited: readonly number[]
+  /** No candidate is left and unclean elections are disabled, so only an operator can start the election. */
+  readonly needsOperator?: true
+}
+
+interface ElectionOptions {
+  readonly config: BrokerConfig
+  /** The answers to `uncleanQuestions`. */
+  readonly known?: KnownReplicas
+  /** Default: `unclean`. */
+  readonly recovery?: Recovery
+}
+
+const NONE_KNOWN: KnownReplicas = new Map()
+
+/**
+ * One outcome for each partition of the request, in order. If the request means all partitions, those that need no election
+ * are left out. As in Kafka, a preferred election of a partition without a leader takes another replica if the preferred one
+ * cannot lead, and an unclean election takes a replica that can lead cleanly if there is one. Otherwise it takes the replica
+ * that has the most, by the answers to `uncleanQuestions`.
+ */
+export function planElectLeaders(
+  image: MetadataImage,
+  { election, partitions }: ElectLeaders,
+  { config, known = NONE_KNOWN, recovery = 'unclean' }: ElectionOptions,
+): Plan<ElectedPartition[]> {
+  const changes = new PartitionChanges(image)
+  const rulesOf = electionRules(image, config)
+  const elect = (topicName: string, index: number): Pick<ElectedPartition, 'error' | 'replicas'> => {
+    const topic = image.topicsByName.get(topicName)
+    const partition = topic && changes.get(topic.id, index)
+    if (topic === undefined || partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION' }
+    const isAsWanted = election === 'unclean' || partition.leader === partition.replicas[0]
+    if (hasLeader(image, partition) && isAsWanted) return { error: 'ELECTION_NOT_NEEDED' }
+    const states = known.get(placeKey(topic.id, index))
+    const { next, replicas } = electedBy(election, partition, { rules: rulesOf(topic), states, recovery })
+    const told = replicas === undefined ? {} : { replicas }
+    if (next === partition || next.leader === NO_LEADER) return { error: NOBODY[election], ...told }
+    changes.set(topic.id, next)
+    return { error: null, ...told }
+  }
+  const asked = partitions ?? allPartitions(image)
+  const all = asked.map(({ topic, index }) => ({ topic, index, ...elect(topic, index) }))
+  const success = partitions === null ? all.filter(({ error }) => error !== 'ELECTION_NOT_NEEDED') : all
+  return { sets: changes.sets(), success }
+}
+
+/**
+ * Elects the preferred leader, the first replica, wherever it can lead and does not. Like Kafka with KRaft, it does not wait
+ * until a share of the partitions is imbalanced.
+ */
+export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): ChangeSet[] {
+  const rulesOf = electionRules(image, config)
+  return editPartitions(image, (partition, topic: TopicImage) => {
+    // `liveness-plans.ts` elects leaders for partitions without one.
+    if (!hasLeader(image, partition) || partition.leader === partition.replicas[0]) return partition
+    const next = changePartition(partition, { leader: 'preferred' }, rulesOf(topic))
+    return next.leader === partition.replicas[0] ? next : partition
+  })
+}
+
+/**
+ * What an unclean election of these partitions has to ask their live replicas; null: of all partitions. One question for a partition
+ * that is named twice, because a broker refuses to answer twice.
+ */
+export function uncleanQuestions(
+  image: MetadataImage,
+  partitions: Places | null,
+  config: BrokerConfig,
+): ReplicaQuestion[] {
+  const rulesOf = electionRules(image, config)
+  const questions = new Map<PartitionImage, ReplicaQuestion>()
+  for (const { topic: name, index } of partitions ?? allPartitions(image)) {
+    const topic = image.topicsByName.get(name)
+    const partition = topic?.partitions[index]
+    if (topic === undefined || partition === undefined || !needsUnclean(partition, rulesOf(topic))) continue
+    const { leaderEpoch, replicas } = partition
+    const brokerIds = replicas.filter((id) => isEligible(image, id))
+    const brokerEpochs = brokerIds.map((id) => image.brokers.get(id)!.epoch)
+    questions.set(partition, { topicId: topic.id, topic: name, index, leaderEpoch, brokerIds, brokerEpochs })
+  }
+  return [...questions.values()]
+}
+
+/**
+ * Whether the answers to an earlier question about the partition still count. If not, a replica has come back meanwhile, or was started
+ * again and may have lost records, or the partition has had another leader.
+ */
+export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): boolean {
+  const isSameProcess = (id: number, i: number) =>
+    earlier.brokerEpochs[earlier.brokerIds.indexOf(id)] === now.brokerEpochs[i]
+  return earlier.leaderEpoch === now.leaderEpoch && now.brokerIds.every(isSameProcess)
+}
+
+/**
+ * The partitions that only a comparison of logs can give a leader: a live replica is in doubt, no candidate is left, or
+ * `unclean.leader.election.enable` is set. After the start of a cluster an unclean election waits for replicas whose brokers may come back.
+ */
+export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
+  const rulesOf = electionRules(image, options.config)
+  return [...image.topicsByName.values()].flatMap((topic) => {
+    const leaderless = topic.partitions.filter((partition) => !hasLeader(image, partition))
+    return leaderless.flatMap((partition) => {
+      const rules = rulesOf(topic)
+      const { index, leaderEpoch, replicas } = partition
+      const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayComeBack(image, id, options))
+      const needsOperator = !rules.allowsUnclean && possibleLeaders(partition).length === 0
+      const isDue = isUnclean || needsOperator || lastKnownElrOf(partition).some(rules.isEligible)
+      if (!isDue || !needsUnclean(partition, rules)) return []
+      const awaited = possibleLeaders(partition).filter((id) => !rules.isEligible(id))
+      return [
+        {
+          topicId: topic.id,
+          topic: topic.name,
+          index,
+          leaderEpoch,
+          isUnclean,
+          awaited,
+          ...(needsOperator && { needsOperator }),
+        },
+      ]
+    })
+  })
+}
+
+const NOBODY = {
+  preferred: 'PREFERRED_LEADER_NOT_AVAILABLE',
+  unclean: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
+} as const satisfies { readonly [E in Election]: ErrorName }
+
+/** Whether a replica is live, but none can lead cleanly. */
+function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean {
+  if (partition.leader !== NO_LEADER || !partition.replicas.some(rules.isEligible)) return false
+  return changePartition(partition, {}, rules).leader === NO_LEADER
+}
+
+/** `replicas`: what each replica has, if the leader may lack acknowledged records or there is none. */
+function electedBy(
+  election: Election,
+  partition: PartitionImage,
+  { rules, states, recovery }: { rules: ElectionRules; states: ReplicaStates | undefined; recovery: Recovery },
+): { next: PartitionImage; replicas?: string } {
+  if (election === 'preferred') return { next: changePartition(partition, { leader: 'preferred' }, rules) }
+  const clean = changePartition(partition, {}, rules)
+  if (clean.leader !== NO_LEADER || states?.leaderEpoch !== partition.leaderEpoch) return { next: clean }
+  const live = partition.replicas.filter(rules.isEligible)
+  const best = recovered(partition, { live, states })
+  if (best !== undefined && (best.isComplete || recovery === 'timeout')) {
+    const next = changePartition(partition, { recoveredLeader: best.leader }, rules)
+    return best.isComplete ? { next } : { next, replicas: describeReplicas(states, best.leader) }
+  }
+  const uncleanLeader = recovery === 'unclean' ? mostComplete({ ...partition, replicas: live }, states) : undefined
+  const replicas = describeReplicas(states, uncleanLeader)
+  if (uncleanLeader === undefined) return { next: partition, replicas }
+  return { next: changePartition(partition, { uncleanLeader }, rules), replicas }
+}
+
+function allPartitions(image: MetadataImage): Places {
+  return [...image.topicsByName.values()].flatMap(({ name, partitions }) =>
+    partitions.map(({ index }) => ({ topic: name, index })),
+  )
+}

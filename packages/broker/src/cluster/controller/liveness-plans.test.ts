@@ -1,0 +1,611 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import {
+  applyRevision,
+  brokerDataKey,
+  type ChangeSet,
+  configDocumentKey,
+  emptyImage,
+  encodeBrokerData,
+  encodeConfig,
+  encodeFeatures,
+  encodePartitions,
+  encodeSession,
+  encodeTopic,
+  FEATURES_KEY,
+  type MetadataImage,
+  type PartitionImage,
+  partitionsKey,
+  requiredInSync,
+  sessionKey,
+  topicKey,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { loadConfig } from '../../config.ts'
+import { plaintext } from '../../testing/one-broker.ts'
+import { missingDirectories, planRegisterBroker } from './broker-plans.ts'
+import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness-plans.ts'
+
+const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
+
+/** By the id of a log directory. */
+type Generations = { readonly [directory: string]: number }
+
+interface Start {
+  readonly stoppedEpoch?: number | null
+  readonly generations?: Generations
+  /** The indexes of the partitions in each log directory. */
+  readonly logs?: { readonly [directory: string]: readonly number[] }
+}
+
+/** The store's documents, and the controller's steps on them. */
+class Metadata {
+  image: MetadataImage = emptyImage
+  #config
+  #incarnations = 0
+
+  constructor(settings: { [key: string]: string } = {}) {
+    this.#config = loadConfig({ overrides: settings }).config
+  }
+
+  configure(settings: { [key: string]: string }): void {
+    this.#config = loadConfig({ overrides: settings }).config
+  }
+
+  put(key: string, value: string | null): void {
+    const revision = this.image.revision + 1
+    this.image = applyRevision(this.image, revision, [{ key, value, revision }])
+  }
+
+  write(set: ChangeSet): void {
+    const revision = this.image.revision + 1
+    const puts = set.puts.map(({ key, value }) => ({ key, value, revision }))
+    this.image = applyRevision(this.image, revision, puts)
+  }
+
+  topic(...partitions: readonly Partial<PartitionImage>[]): void {
+    this.topicNamed('t', partitions)
+  }
+
+  topicNamed(name: string, partitions: readonly Partial<PartitionImage>[]): void {
+    const full = partitions.map((fields, index) => ({
+      index,
+      replicas: [1, 2, 3],
+      isr: [1, 2, 3],
+      leader: 1,
+      leaderEpoch: 0,
+      partitionEpoch: 0,
+      ...fields,
+    }))
+    this.put(partitionsKey(TOPIC, 0), encodePartitions(full))
+    this.put(topicKey(TOPIC), encodeTopic({ name, partitionCount: full.length, configs: new Map() }))
+  }
+
+  configureTopic(configs: { [key: string]: string }): void {
+    const { name, partitions } = this.image.topicsById.get(TOPIC)!
+    const document = { name, partitionCount: partitions.length, configs: new Map(Object.entries(configs)) }
+    this.put(topicKey(TOPIC), encodeTopic(document))
+  }
+
+  register(
+    id: number,
+    directories = [`directory-of-${id}`],
+    { stoppedEpoch = null, generations = {}, logs = {} }: Start = {},
+  ): void {
+    const incarnation = `incarnation-${++this.#incarnations}`
+    const known = { directories, stoppedEpoch, generations: new Map(Object.entries(generations)) }
+    const hasLog = (directory: string, { index }: { index: number }) => logs[directory]?.includes(index) === true
+    const broker = { ...plaintext(id), incarnation, hasLog, ...known }
+    this.write(planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' }))
+  }
+
+  /** Starts a session of the registered incarnation. */
+  alive(id: number, stopping = false): void {
+    const { incarnation } = this.image.brokers.get(id)!
+    this.put(sessionKey(id), encodeSession({ incarnation, stopping }))
+  }
+
+  come(...ids: readonly number[]): void {
+    for (const id of ids) this.register(id, undefined, { stoppedEpoch: this.image.brokers.get(id)?.epoch ?? null })
+    for (const id of ids) this.alive(id)
+    this.reconcile()
+  }
+
+  /** After a stop in order, or after a crash. */
+  comeBack(id: number, after: 'stop' | 'crash'): void {
+    this.register(id, undefined, { stoppedEpoch: after === 'stop' ? this.image.brokers.get(id)!.epoch : null })
+    this.alive(id)
+    this.reconcile()
+  }
+
+  dies(id: number): void {
+    this.put(sessionKey(id), null)
+  }
+
+  unregister(id: number): void {
+    const plan = planUnregisterBroker(this.image, id, this.#config)
+    assert.ok(!(plan instanceof ProtocolError))
+    for (const set of plan.sets) {
+      this.write(set)
+      for (const key of set.deletes) this.put(key, null)
+    }
+  }
+
+  refusalToUnregister(id: number): string | null {
+    const plan = planUnregisterBroker(this.image, id, this.#config)
+    return plan instanceof ProtocolError ? plan.error : null
+  }
+
+  /** As the controller: one plan after the other. Answers how many commits it took. */
+  reconcile({ isGraceOver = true } = {}): number {
+    for (let commits = 0; commits < 100; ) {
+      const sets = planLiveness(this.image, { config: this.#config, isGraceOver, seenSessions: new Map() })
+      if (sets.length === 0) return commits
+      for (const set of sets) this.write(set)
+      commits += sets.length
+    }
+    return assert.fail('It never ends')
+  }
+
+  partition(index = 0): [leader: number, isr: readonly number[], elr: readonly number[], leaderEpoch: number] {
+    const { leader, isr, elr = [], leaderEpoch } = this.image.topicsById.get(TOPIC)!.partitions[index]!
+    return [leader, isr, elr, leaderEpoch]
+  }
+
+  inDoubt(): readonly number[] {
+    return this.image.topicsById.get(TOPIC)!.partitions[0]!.lastKnownElr ?? []
+  }
+
+  fenced(): number[] {
+    return [...this.image.brokers.values()].filter((broker) => broker.fenced).map(({ id }) => id)
+  }
+}
+
+function cluster(settings: { [key: string]: string } = {}): Metadata {
+  const metadata = new Metadata(settings)
+  metadata.come(1, 2, 3)
+  metadata.topic({}, { replicas: [2, 3, 1], leader: 2 })
+  assert.equal(metadata.reconcile(), 0)
+  return metadata
+}
+
+test('a broker that registers is fenced until it has a session', () => {
+  const metadata = new Metadata()
+  metadata.register(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [1])
+  metadata.alive(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [])
+})
+
+test('a broker without a session is fenced, leaves the in-sync sets, and the next replica in sync leads', () => {
+  const metadata = cluster()
+  metadata.dies(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [1])
+  assert.deepEqual(metadata.partition(0), [2, [2, 3], [], 1])
+  assert.deepEqual(metadata.partition(1), [2, [2, 3], [], 0])
+})
+
+test('a controller that was just elected fences no broker without a session', () => {
+  const metadata = cluster()
+  metadata.dies(1)
+  assert.equal(metadata.reconcile({ isGraceOver: false }), 0)
+})
+
+test('a single replica that stays the leader across a crash gets a new epoch, so that consumers detect truncation', () => {
+  const metadata = new Metadata()
+  metadata.come(1)
+  metadata.topic({ replicas: [1], isr: [1] })
+  metadata.dies(1)
+  metadata.comeBack(1, 'crash')
+  assert.deepEqual(metadata.partition(), [1, [1], [], 1])
+})
+
+test('the last in sync is not forgotten: it is an eligible leader, and leads again in a new epoch', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1' })
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
+  metadata.come(2)
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
+  metadata.come(1)
+  assert.deepEqual(metadata.partition(), [1, [1], [], 2])
+})
+
+test('below min.insync.replicas a replica that left has all that was acknowledged, and may lead', () => {
+  const metadata = cluster({ 'min.insync.replicas': '2' })
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.deepEqual(metadata.partition(), [-1, [], [2, 1], 1])
+  metadata.come(2)
+  assert.deepEqual(metadata.partition(), [2, [2], [1], 2])
+})
+
+test('a broker alone that starts anew leads again by one change of each partition', () => {
+  const metadata = new Metadata()
+  metadata.come(1)
+  metadata.topic({ replicas: [1], isr: [1] })
+  metadata.dies(1)
+  metadata.register(1)
+  assert.equal(metadata.reconcile({ isGraceOver: false }), 0)
+  metadata.alive(1)
+  assert.equal(metadata.reconcile({ isGraceOver: false }), 2)
+  assert.deepEqual(metadata.partition(), [1, [1], [], 1])
+})
+
+test('a broker that starts anew before it was missed gives its leaderships away', () => {
+  const metadata = cluster()
+  metadata.dies(1)
+  metadata.register(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.partition(), [2, [2, 3], [], 1])
+  metadata.alive(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [])
+  assert.deepEqual(metadata.partition(), [2, [2, 3], [], 1])
+})
+
+test('a broker that is being stopped leads nothing any more, as far as there are others', () => {
+  const metadata = cluster()
+  metadata.alive(1, true)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [])
+  assert.deepEqual(metadata.partition(0), [2, [2, 3], [], 1])
+})
+
+test('a broker back with an empty disk is no eligible leader, whatever it was (KIP-903, KIP-966)', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1' })
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  metadata.register(1, ['another-directory'])
+  metadata.alive(1)
+  metadata.reconcile()
+  assert.deepEqual(metadata.fenced(), [2, 3])
+  assert.deepEqual(metadata.partition(), [-1, [], [], 1])
+})
+
+test('a replica that lost its disk leaves both sets also while the partition waits for its leader', () => {
+  for (const isr of [[1], [1, 2]]) {
+    const metadata = cluster({ 'min.insync.replicas': '2' })
+    for (const id of [3, 2]) metadata.dies(id)
+    metadata.reconcile()
+    metadata.topic(
+      { isr, ...(isr.includes(2) ? {} : { elr: [2] }), leaderEpoch: 1, partitionEpoch: 2 },
+      { isr: [], leader: -1 },
+    )
+    metadata.dies(1)
+    metadata.register(1, undefined, { stoppedEpoch: metadata.image.brokers.get(1)!.epoch })
+    metadata.register(2, ['another-directory'])
+    metadata.alive(2)
+    metadata.reconcile({ isGraceOver: false })
+    assert.deepEqual(metadata.fenced(), [1, 3])
+    assert.deepEqual(metadata.partition(), [-1, [], [1], 2])
+  }
+})
+
+test('a replica with older data than the broker had leaves both sets; with current data it keeps its places', () => {
+  const comesBack = (generations: Generations): Metadata => {
+    const metadata = cluster({ 'min.insync.replicas': '2' })
+    const directories = new Map(['directory-of-1', 'y'].map((id) => [id, `/${id}`]))
+    metadata.put(brokerDataKey(1), encodeBrokerData({ generation: 5, directories }))
+    for (const id of [3, 2, 1]) {
+      metadata.dies(id)
+      metadata.reconcile()
+    }
+    assert.deepEqual(metadata.partition(), [-1, [], [2, 1], 1])
+    metadata.register(1, ['directory-of-1', 'y', 'z'], {
+      generations,
+      stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
+    })
+    // A process that ends here has changed nothing, and the next one decides alike.
+    metadata.register(1, ['directory-of-1', 'y', 'z'], {
+      generations,
+      stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
+    })
+    metadata.alive(1)
+    metadata.reconcile()
+    return metadata
+  }
+  assert.deepEqual(comesBack({ 'directory-of-1': 5, y: 5, z: 0 }).partition(), [1, [1], [2], 2], 'z was not in use')
+  assert.deepEqual(
+    comesBack({ 'directory-of-1': 6, y: 5, z: 0 }).partition(),
+    [1, [1], [2], 2],
+    'killed between two directories',
+  )
+  for (const old of [{ 'directory-of-1': 4, y: 5 }, { 'directory-of-1': 5, y: 4 }, { 'directory-of-1': 5 }]) {
+    const metadata = comesBack(old)
+    assert.deepEqual(metadata.partition(), [-1, [], [2], 1], JSON.stringify(old))
+    metadata.come(2)
+    assert.deepEqual(metadata.partition(), [2, [2], [], 2])
+  }
+})
+
+test('directories that a broker had are missed until partitions no longer wait for them', () => {
+  const metadata = cluster()
+  const missing = (directories: readonly string[]) => missingDirectories(metadata.image, { id: 1, directories })
+  assert.deepEqual(
+    [...missing([])],
+    [['directory-of-1', 'directory.id=directory-of-1']],
+    'as an earlier version wrote it',
+  )
+  const directories = new Map([['directory-of-1', '/x']])
+  metadata.put(brokerDataKey(1), encodeBrokerData({ generation: 5, directories, missing: new Map([['y', '/y']]) }))
+  assert.deepEqual([...missing([])].toSorted(), [
+    ['directory-of-1', '/x'],
+    ['y', '/y'],
+  ])
+  assert.deepEqual([...missing(['directory-of-1', 'y'])], [])
+})
+
+test('eligible leaders are none any more once min.insync.replicas was lowered, also when it is raised again', () => {
+  const metadata = cluster({ 'min.insync.replicas': '2' })
+  for (const id of [3, 2]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.deepEqual(metadata.partition(), [1, [1], [2], 0])
+  const before = metadata.image
+  metadata.configureTopic({ 'min.insync.replicas': '1' })
+  assert.ok(needsReconciling(before, metadata.image))
+  metadata.reconcile()
+  assert.deepEqual(metadata.partition(), [1, [1], [], 0])
+  metadata.configureTopic({})
+  metadata.dies(1)
+  metadata.reconcile()
+  metadata.come(2)
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'broker 1 alone has what was acknowledged meanwhile')
+})
+
+test('without a replica that has everything a partition waits, even if unclean elections are allowed: replicas are asked first', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' })
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  metadata.come(3)
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
+})
+
+test('a controller that takes over after any commit ends where the first would have ended', () => {
+  for (let stopAfter = 0; stopAfter < 6; stopAfter++) {
+    const metadata = cluster()
+    metadata.dies(1)
+    const config = loadConfig({ overrides: {} }).config
+    let commits = 0
+    for (const set of planLiveness(metadata.image, { config, isGraceOver: true, seenSessions: new Map() })) {
+      if (commits++ < stopAfter) metadata.write(set)
+    }
+    metadata.come(1)
+    assert.deepEqual(metadata.fenced(), [], `after ${stopAfter} commits`)
+    const [leader, isr] = metadata.partition()
+    assert.ok(isr.includes(leader))
+  }
+})
+
+test('Kafka’s own topics get more replicas as brokers join, unless somebody has said how many', () => {
+  for (const [settings, expected] of [
+    [{}, 3],
+    [{ 'offsets.topic.replication.factor': '1' }, 1],
+  ] as const) {
+    const metadata = new Metadata(settings)
+    metadata.come(1)
+    metadata.topicNamed('__consumer_offsets', [{ replicas: [1], isr: [1] }])
+    metadata.come(2)
+    metadata.come(3)
+    metadata.come(4)
+    const [partition] = metadata.image.topicsById.get(TOPIC)!.partitions
+    assert.equal(partition!.replicas.length, expected)
+    assert.deepEqual([partition!.leader, partition!.isr, partition!.leaderEpoch], [1, [1], 0])
+    assert.equal(requiredInSync(partition!, 2), 1, 'the topic takes records meanwhile')
+  }
+})
+
+test('Kafka’s own topics leave a broker that was unregistered, for another one if there is one', () => {
+  const metadata = new Metadata({})
+  metadata.come(1, 2, 3, 4)
+  metadata.topicNamed('__consumer_offsets', [{ replicas: [3, 1, 2], isr: [3, 1, 2], leader: 3 }])
+  const replicasWithout = (id: number): readonly number[] => {
+    metadata.dies(id)
+    metadata.reconcile()
+    assert.equal(metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas.length, 3, 'it may come back')
+    metadata.unregister(id)
+    metadata.reconcile()
+    return metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas
+  }
+  assert.deepEqual(replicasWithout(3), [1, 2, 4])
+  assert.deepEqual(replicasWithout(4), [1, 2])
+})
+
+test('while replicas of unregistered brokers are replaced, a record needs as many copies as before', () => {
+  const metadata = new Metadata({ 'min.insync.replicas': '2' })
+  metadata.come(1, 2, 3, 4, 5)
+  metadata.topicNamed('__transaction_state', [{}])
+  for (const id of [2, 3]) {
+    metadata.dies(id)
+    metadata.reconcile()
+    metadata.unregister(id)
+  }
+  metadata.reconcile()
+  const [partition] = metadata.image.topicsById.get(TOPIC)!.partitions
+  assert.deepEqual([partition!.replicas, partition!.isr], [[1, 4, 5], [1]])
+  assert.equal(requiredInSync(partition!, 2), 2)
+})
+
+test('a broker that is gone for good can be forgotten, and comes back as a new one', () => {
+  const metadata = cluster()
+  metadata.dies(3)
+  metadata.reconcile()
+  metadata.unregister(3)
+  assert.deepEqual([...metadata.image.brokers.keys(), ...metadata.image.supports.keys()], [1, 2, 1, 2])
+  assert.deepEqual(metadata.partition(0), [1, [1, 2], [], 0])
+  metadata.come(3)
+  assert.deepEqual(metadata.fenced(), [])
+})
+
+test('a broker that lives, that is unknown, or that alone has all of a partition is not forgotten', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1' })
+  assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
+  assert.equal(metadata.refusalToUnregister(9), 'BROKER_ID_NOT_REGISTERED')
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
+  metadata.unregister(2)
+  metadata.come(2)
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'an empty one under its id leads nothing')
+})
+
+test('without eligible leader replicas the last one in sync is not forgotten either', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1' })
+  metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.deepEqual(metadata.partition(), [-1, [1], [], 1])
+  assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
+})
+
+test('without eligible leader replicas, too, the last one in sync does not lead with an empty disk', () => {
+  const metadata = cluster({ 'min.insync.replicas': '1' })
+  metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  metadata.register(1, ['another-directory'])
+  metadata.alive(1)
+  metadata.reconcile()
+  metadata.come(2)
+  assert.deepEqual(metadata.fenced(), [3])
+  assert.deepEqual(metadata.partition(), [-1, [], [], 1])
+})
+
+/** All three have died, 3 first and 1 last. */
+function allDied(): Metadata {
+  const metadata = cluster({ 'min.insync.replicas': '2' })
+  for (const id of [3, 2, 1]) {
+    metadata.dies(id)
+    metadata.reconcile()
+  }
+  assert.deepEqual(metadata.partition(), [-1, [], [2, 1], 1])
+  return metadata
+}
+
+test('a replica that returns from a crash is in doubt, and waits for an eligible one, which leads if it shut down cleanly', () => {
+  for (const [first, second] of [
+    [1, 2],
+    [2, 1],
+  ] as const) {
+    const metadata = allDied()
+    metadata.comeBack(first, 'crash')
+    assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[-1, [], [second], 1], [first]])
+    metadata.comeBack(second, 'stop')
+    assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[second, [second], [], 2], [first]])
+  }
+})
+
+test('a replica in doubt leads once the other candidate is unregistered, and cannot be unregistered itself then', () => {
+  const metadata = allDied()
+  metadata.comeBack(1, 'crash')
+  metadata.unregister(2)
+  assert.deepEqual(metadata.partition(), [1, [1], [], 2])
+  const other = allDied()
+  other.comeBack(1, 'crash')
+  other.dies(1)
+  other.reconcile()
+  other.unregister(2)
+  assert.deepEqual(other.partition(), [-1, [], [], 1])
+  assert.equal(other.refusalToUnregister(1), 'INVALID_REQUEST')
+})
+
+test('a clean shutdown after a crash does not remove the doubt', () => {
+  const metadata = allDied()
+  metadata.register(2)
+  metadata.comeBack(2, 'stop')
+  assert.deepEqual([metadata.partition(), metadata.inDoubt()], [[-1, [], [1], 1], [2]])
+})
+
+for (const level of [0, 1]) {
+  test(`at ELR level ${level}, brokers that crash and restart before the controller notices all become candidates in doubt`, () => {
+    const metadata = cluster()
+    metadata.put(FEATURES_KEY, encodeFeatures(new Map([['eligible.leader.replicas.version', level]])))
+    for (const id of [1, 2, 3]) {
+      metadata.dies(id)
+      metadata.register(id)
+      metadata.alive(id)
+    }
+    metadata.reconcile({ isGraceOver: false })
+    assert.deepEqual([metadata.partition(), metadata.inDoubt(), metadata.fenced()], [[-1, [], [], 1], [2, 3, 1], []])
+  })
+}
+
+test('a fenced broker does not stay the leader of a partition with other replicas, also under a new controller', () => {
+  const metadata = cluster()
+  metadata.topic({ isr: [1] }, {})
+  metadata.dies(1)
+  metadata.register(1, undefined, { stoppedEpoch: metadata.image.brokers.get(1)!.epoch })
+  metadata.reconcile({ isGraceOver: false })
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
+})
+
+test('a broker that returns without a log directory loses only the logs that are not in its other directories', () => {
+  const metadata = new Metadata()
+  metadata.register(1, ['a', 'b'])
+  metadata.alive(1)
+  metadata.come(2, 3)
+  metadata.topic({ isr: [1] }, { isr: [1] })
+  metadata.dies(1)
+  metadata.register(1, ['a', 'new'], { logs: { a: [0], new: [1] } })
+  // This start has created the lost log empty, and has crashed.
+  metadata.register(1, ['a', 'new'], { logs: { a: [0, 1] } })
+  metadata.dies(2)
+  metadata.dies(3)
+  metadata.alive(1)
+  metadata.reconcile()
+  assert.deepEqual([metadata.partition(0)[0], metadata.partition(1)[0]], [1, -1])
+  assert.equal(metadata.image.brokers.get(1)!.intactLogs, undefined)
+})
+
+test('a change after which the controller does not look at its partitions leaves nothing to do', () => {
+  const random = seededRandom('changes without work')
+  const switched = (name: string): { [key: string]: string } => ({ [name]: `${random.below(2) === 0}` })
+  const changes: readonly ((metadata: Metadata, id: number) => void)[] = [
+    (metadata, id) => metadata.dies(id),
+    (metadata, id) => metadata.register(id),
+    (metadata, id) => metadata.alive(id),
+    (metadata) => metadata.configureTopic(switched('unclean.leader.election.enable')),
+    (metadata) => metadata.configureTopic({ 'min.insync.replicas': `${1 + random.below(3)}` }),
+    (metadata) => {
+      const settings = switched('unclean.leader.election.enable')
+      metadata.configure(settings)
+      metadata.put(configDocumentKey('broker', ''), encodeConfig(new Map(Object.entries(settings))))
+    },
+    (metadata) => metadata.put(configDocumentKey('group', 'g'), encodeConfig(new Map([['x', 'y']]))),
+    (metadata) => {
+      const levels = new Map([...metadata.image.features.levels, ['eligible.leader.replicas.version', random.below(2)]])
+      metadata.put(FEATURES_KEY, encodeFeatures(levels))
+    },
+  ]
+  for (let run = 0; run < 100; run++) {
+    const metadata = cluster({ 'min.insync.replicas': '2' })
+    for (let i = 0; i < 30; i++) {
+      const before = metadata.image
+      const change = random.below(changes.length)
+      changes[change]!(metadata, 1 + random.below(3))
+      const isNeeded = needsReconciling(before, metadata.image)
+      const commits = metadata.reconcile()
+      if (!isNeeded) assert.equal(commits, 0, `run ${run}: change ${change}`)
+    }
+  }
+})

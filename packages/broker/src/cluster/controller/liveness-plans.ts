@@ -1,0 +1,244 @@
+/**
+ * Fences and unfences brokers by their sessions, and changes the leaders and in-sync sets of their partitions. Pure.
+ *
+ * A plan depends on the image, the settings, and the sessions that this process has seen. So a new controller continues with the
+ * same step, at the latest after one session timeout. If a controller dies between two
+ * commits, nothing is broken: a dead broker is fenced first, and then leaves its partitions; a returning broker first gets
+ * its partitions back, and is unfenced last.
+ */
+
+import { LayeredMap } from '@ottla/base'
+import {
+  type BrokerRegistration,
+  brokerDataKey,
+  brokerKey,
+  type ChangeSet,
+  configKey,
+  encodeBroker,
+  isEligible,
+  type MetadataImage,
+  NO_LEADER,
+  type PartitionImage,
+  sessionKey,
+  supportsKey,
+  type Uuid,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import { isCordoned } from './cordoned-brokers.ts'
+import { wantedReplicas } from './internal-topics.ts'
+import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'
+import { editPartitions, electionRules, type PartitionEdit } from './partition-writes.ts'
+import { placeableBroker, spreadOverRacks } from './placement.ts'
+import type { Plan } from './plan.ts'
+
+/** The number of partitions that a refusal names. */
+const NAMED_MAX = 3
+
+export interface LivenessOptions {
+  readonly config: BrokerConfig
+  /**
+   * Whether a broker without a session counts as gone. A new controller waits for one session timeout, because the whole
+   * cluster may have been restarted.
+   */
+  readonly isGraceOver: boolean
+  /**
+   * The incarnation of each broker's last session that this process has seen, by broker id. If that session has ended, the
+   * broker is gone.
+   */
+  readonly seenSessions: ReadonlyMap<number, Uuid>
+}
+
+/**
+ * The next changes to commit, in order. The controller calls this again after their commits, until it returns nothing: an
+ * ended session first fences the broker, the next call elects leaders (`reconciler.ts`).
+ */
+export function planLiveness(image: MetadataImage, options: LivenessOptions): ChangeSet[] {
+  for (const broker of image.brokers.values()) {
+    if (!broker.fenced && isGone(image, broker, options)) return [fencing(broker, true)]
+  }
+  const changes = editPartitions(image, edit(image, options))
+  // Before a broker is unfenced: it must have left the sets of partitions whose data it has lost.
+  if (changes.length > 0) return changes
+  for (const broker of image.brokers.values()) {
+    if (broker.fenced && isReady(image, broker)) return planReturn(image, broker, options)
+  }
+  return planInternalReplicas(image, options)
+}
+
+/**
+ * Whether `planLiveness` may return changes for `image` if it returned none for `before`. Either brokers or sessions have
+ * changed, or settings: unclean.leader.election.enable may give a partition a leader, and min.insync.replicas may end its
+ * eligible leader replicas. So may the level of the feature that they belong to. Also true if a partition without a leader
+ * has changed, because an election may be due (`election-scheduler.ts`).
+ */
+export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
+  const { brokers, sessions, features, configs, topicsById } = before
+  if (image.brokers !== brokers || image.sessions !== sessions || image.features !== features) return true
+  // Groups and other resources have settings too. They do not matter here.
+  const ofBrokers = configKey('broker', '')
+  if (LayeredMap.changedKeys(configs, image.configs).some((key) => key.startsWith(ofBrokers))) return true
+  return LayeredMap.changedKeys(topicsById, image.topicsById).some((id) => {
+    const [known, topic] = [topicsById.get(id), image.topicsById.get(id)]
+    if (topic === undefined) return false
+    if (known?.configs === topic.configs) {
+      return topic.partitions.some(
+        ({ leader, partitionEpoch }, i) =>
+          leader === NO_LEADER && known.partitions[i]?.partitionEpoch !== partitionEpoch,
+      )
+    }
+    return !topic.partitions.every(isLedByIsrAlone)
+  })
+}
+
+/**
+ * Removes a broker for good (UnregisterBroker). Refused while the broker is live, because it would register again at once.
+ * Also refused while only this broker has all acknowledged records of a partition: a new broker with its id would be taken
+ * for the holder of these records, whatever is on its disk.
+ */
+export function planUnregisterBroker(
+  image: MetadataImage,
+  brokerId: number,
+  config: BrokerConfig,
+): Plan<null> | ProtocolError {
+  const broker = image.brokers.get(brokerId)
+  if (broker === undefined) {
+    return new ProtocolError('BROKER_ID_NOT_REGISTERED', `Broker ID ${brokerId} is not currently registered`)
+  }
+  if (!broker.fenced || image.sessions.has(brokerId)) {
+    return new ProtocolError('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: it lives. Stop it first.`)
+  }
+  const rulesOf = electionRules(image, config)
+  const lastOf: string[] = []
+  const sets = editPartitions(image, (partition, topic) => {
+    if (!possibleLeaders(partition).includes(brokerId)) return partition
+    const next = changePartition(partition, { lost: [brokerId] }, rulesOf(topic))
+    if (next.isr.includes(brokerId) || possibleLeaders(next).length === 0) {
+      lastOf.push(`${topic.name}-${partition.index}`)
+    }
+    return next
+  })
+  if (lastOf.length > 0) {
+    const named = `${lastOf.slice(0, NAMED_MAX).join(', ')}${lastOf.length > NAMED_MAX ? ' and others' : ''}`
+    return new ProtocolError(
+      'INVALID_REQUEST',
+      `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Start it again. If its disk is lost, start an empty broker with this id, which says how these partitions begin empty.`,
+    )
+  }
+  const ifRevision = [
+    { key: brokerKey(brokerId), revision: broker.revision },
+    { key: sessionKey(brokerId), revision: 0 },
+  ]
+  const removal = {
+    ifRevision,
+    puts: [],
+    deletes: [brokerKey(brokerId), supportsKey(brokerId), brokerDataKey(brokerId)],
+  }
+  return { sets: [...sets, removal], success: null }
+}
+
+/**
+ * The one answer to whether a broker is gone. Also true if it was restarted before its session expired: the session then belongs to
+ * another incarnation.
+ */
+function isGone(image: MetadataImage, broker: BrokerRegistration, options: LivenessOptions): boolean {
+  const session = image.sessions.get(broker.id)
+  if (session !== undefined) return session.incarnation !== broker.incarnation
+  return options.isGraceOver || options.seenSessions.get(broker.id) === broker.incarnation
+}
+
+/** Whether a broker that cannot lead now may be about to return: the controller is new, or the broker is being unfenced. */
+export function mayComeBack(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
+  const broker = image.brokers.get(brokerId)
+  if (broker === undefined || isEligible(image, brokerId)) return false
+  return image.sessions.has(brokerId) ? isReady(image, broker) : !isGone(image, broker, options)
+}
+
+function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
+  const session = image.sessions.get(broker.id)
+  return session !== undefined && session.incarnation === broker.incarnation && !session.stopping
+}
+
+/**
+ * Unfences a broker that comes back. The partitions that it still leads, which have a single replica, get a new leader epoch first: it
+ * may have lost records that were not synced, and consumers detect that truncation only by the epoch (KIP-320).
+ */
+function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
+  const eligible = (id: number): boolean => id === broker.id || isEligible(image, id)
+  const rulesOf = electionRules(image, config, eligible)
+  const renewed = editPartitions(image, (partition, topic) => {
+    const isLeader = partition.leader === broker.id
+    if (!isLeader && partition.leader !== NO_LEADER) return partition
+    return changePartition(partition, isLeader ? { leader: 'renewed' } : {}, rulesOf(topic))
+  })
+  return [...renewed, fencing(broker, false)]
+}
+
+/**
+ * Internal topics were created with at most as many replicas as there were brokers. They get more replicas as brokers join,
+ * up to the number that a new topic would get now. They are added as by a reassignment, so that the topics take records
+ * meanwhile. A replica on a broker that was unregistered would never be in sync again, so it is replaced, or removed if there is no
+ * other broker.
+ */
+function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
+  const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
+  const brokers = eligible.toSorted((a, b) => a - b)
+  const rulesOf = electionRules(image, config)
+  const internal = [...image.topicsById.values()].filter(({ name }) => wantedReplicas(name, config, 1) !== null)
+  return editPartitions(
+    image,
+    (partition, topic) => {
+      const { index } = partition
+      const { adding, removing } = assignmentOf(partition)
+      // An operator moves the partition.
+      if (removing.length > 0) return partition
+      const replicas = partition.replicas.filter((id) => image.brokers.has(id))
+      const missing = wantedReplicas(topic.name, config, brokers.length)! - replicas.length
+      if (missing <= 0 && replicas.length === partition.replicas.length) return partition
+      const others = brokers.filter((id) => !replicas.includes(id))
+      const inTurn = others.map((_, i) => others[(index + i) % others.length]!)
+      const known = (ids: readonly number[]) => ids.flatMap((id) => placeableBroker(image, id) ?? [])
+      const added = spreadOverRacks(known(inTurn), { beside: known(replicas), count: missing })
+      const next = [...replicas, ...added]
+      const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
+      // Some of them take the places of unregistered brokers. These count at once, so that a record needs as many copies as before.
+      const replacing = joiners.length - (next.length - (partition.replicas.length - adding.length))
+      const assignment = { replicas: next, adding: joiners.slice(replacing), removing }
+      return changePartition(partition, { assignment }, rulesOf(topic))
+    },
+    internal.map(({ id }) => id),
+  )
+}
+
+/** Removes ineligible brokers from the in-sync sets and from leadership, and elects leaders for partitions without one. */
+function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
+  const rulesOf = electionRules(image, options.config)
+  const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
+  const brokers = [...image.brokers.values()]
+  const withLosses = brokers.filter((broker) => broker.lostData)
+  const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
+  return (partition, topic) => {
+    if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
+    const isr = partition.isr.filter((id) => eligible.has(id))
+    if (partition.replicas.length === 1) {
+      // A single replica leads whatever it has lost. It stays the leader while its broker starts, which saves a change.
+      const isKept = mayComeBack(image, partition.leader, options)
+      return isKept ? partition : changePartition(partition, { isr }, rulesOf(topic))
+    }
+    const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
+    return changePartition(partition, { isr, lost: lost.map(({ id }) => id), doubted }, rulesOf(topic))
+  }
+}
+
+/** False for a partition with candidates outside the ISR, which depend on settings and on how brokers shut down. */
+function isLedByIsrAlone({ leader, elr, lastKnownElr }: PartitionImage): boolean {
+  return leader !== NO_LEADER && elr === undefined && lastKnownElr === undefined
+}
+
+/** Compares the revision, because the broker may register again at the same moment. */
+function fencing(broker: BrokerRegistration, fenced: boolean): ChangeSet {
+  const key = brokerKey(broker.id)
+  const stoppedUncleanly = fenced && broker.stoppedUncleanly === true
+  const value = encodeBroker({ ...broker, fenced, lostData: fenced && broker.lostData, stoppedUncleanly })
+  return { ifRevision: [{ key, revision: broker.revision }], puts: [{ key, value }], deletes: [] }
+}

@@ -1,0 +1,32 @@
+/** Checks a list of replicas from a client: for a new topic, added partitions, or a reassignment. Pure. */
+
+import type { MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { isCordoned } from './cordoned-brokers.ts'
+
+/**
+ * Throws INVALID_REPLICA_ASSIGNMENT unless it names registered brokers, once each, and at least one. `added` are the replicas that the
+ * partition does not have yet: their brokers have to take new partitions.
+ */
+export function checkManualAssignment(
+  image: MetadataImage,
+  replicas: readonly number[],
+  { added }: { added: readonly number[] },
+): void {
+  if (replicas.length === 0) throw badAssignment('The manual partition assignment includes an empty replica list.')
+  const unknown = replicas.find((id) => !image.brokers.has(id))
+  if (unknown !== undefined) {
+    throw badAssignment(`The manual partition assignment includes broker ${unknown}, but no such broker is registered.`)
+  }
+  const cordoned = added.find((id) => isCordoned(image, id))
+  if (cordoned !== undefined) {
+    const reason = 'all log directories of which are cordoned'
+    throw badAssignment(`The manual partition assignment includes broker ${cordoned}, ${reason}.`)
+  }
+  if (new Set(replicas).size === replicas.length) return
+  throw badAssignment('The manual partition assignment includes a broker more than once.')
+}
+
+export function badAssignment(message: string): ProtocolError {
+  return new ProtocolError('INVALID_REPLICA_ASSIGNMENT', message)
+}

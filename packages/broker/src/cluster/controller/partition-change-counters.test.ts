@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { emptyImage, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+import { PartitionChangeCounters } from './partition-change-counters.ts'
+
+/** Only what is compared. */
+function image(partition: Partial<PartitionImage>): MetadataImage {
+  const topic = { id: 'a', partitions: [{ index: 0, elr: [], ...partition }] }
+  return { ...emptyImage, topicsByName: new Map([['t', topic]]) } as unknown as MetadataImage
+}
+
+const rows: [string, Partial<PartitionImage>, Partial<PartitionImage>, number[]][] = [
+  ['a replica in sync takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
+  ['a replica that was not in sync leads', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1]],
+  ['an eligible replica leads', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 1]],
+  ['a follower has caught up', { leader: 1, isr: [1] }, { leader: 1, isr: [1, 2] }, [0, 1]],
+  ['the leader is lost', { leader: 1, isr: [1] }, { leader: -1, isr: [1] }, [0, 0]],
+]
+
+for (const [name, before, after, expected] of rows) {
+  test(`${name}: counted as shrinks and expansions ${expected}`, () => {
+    const changes = new PartitionChangeCounters()
+    changes.count(image(before), image(after))
+    const { isrShrinks, isrExpansions } = changes
+    assert.deepEqual([isrShrinks.value, isrExpansions.value], expected)
+  })
+}

@@ -1,0 +1,162 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { PartitionImage } from '@ottla/metadata'
+import { changePartition, type ElectionRules, type PartitionChange } from './partition-change.ts'
+
+const partition = (fields: Partial<PartitionImage> = {}): PartitionImage => ({
+  index: 0,
+  replicas: [1, 2, 3],
+  isr: [1, 2, 3],
+  leader: 1,
+  leaderEpoch: 5,
+  partitionEpoch: 9,
+  ...fields,
+})
+
+const rules = (alive: readonly number[], fields: Partial<ElectionRules> = {}): ElectionRules => ({
+  isEligible: (id) => alive.includes(id),
+  minInSyncReplicas: 2,
+  hasSession: () => true,
+  usesElr: true,
+  ...fields,
+})
+
+function after(before: PartitionImage, change: PartitionChange, by: ElectionRules) {
+  const { isr, leader, leaderEpoch, partitionEpoch, elr = [] } = changePartition(before, change, by)
+  return { isr, leader, elr, epochs: [leaderEpoch - before.leaderEpoch, partitionEpoch - before.partitionEpoch] }
+}
+
+test('a change of the ISR keeps the leader and its epoch', () => {
+  const found = after(partition(), { isr: [1, 3] }, rules([1, 2, 3]))
+  assert.deepEqual(found, { isr: [1, 3], leader: 1, elr: [], epochs: [0, 1] })
+})
+
+test('nothing changes where nothing is different', () => {
+  const before = partition()
+  assert.equal(changePartition(before, { isr: [3, 2, 1] }, rules([1, 2, 3])), before)
+  assert.equal(changePartition(before, { leader: 'preferred' }, rules([1, 2, 3])), before)
+})
+
+test('a dead leader is replaced by the first live replica in sync, in order of the assignment', () => {
+  assert.deepEqual(after(partition(), { isr: [2, 3] }, rules([2, 3])), {
+    isr: [2, 3],
+    leader: 2,
+    elr: [],
+    epochs: [1, 1],
+  })
+  assert.equal(after(partition({ isr: [1, 3] }), { isr: [3] }, rules([2, 3])).leader, 3)
+})
+
+test('replicas that leave while too few stay are eligible leaders, and no longer once enough are back (KIP-966)', () => {
+  const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
+  assert.deepEqual(alone.elr, [2])
+  const none = changePartition(alone, { isr: [] }, rules([3]))
+  assert.deepEqual([none.isr, none.elr, none.leader], [[], [2, 1], -1])
+  const second = changePartition(none, {}, rules([2, 3]))
+  assert.deepEqual([second.isr, second.elr, second.leader, second.leaderEpoch], [[2], [1], 2, none.leaderEpoch + 1])
+  const back = changePartition(second, { isr: [2, 3] }, rules([2, 3]))
+  assert.deepEqual([back.isr, back.elr], [[2, 3], undefined])
+})
+
+test('after min.insync.replicas is lowered, the ELR is cleared before the leader commits without it', () => {
+  const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
+  assert.deepEqual(alone.elr, [2])
+  const lowered = { minInSyncReplicas: 1 }
+  const cleared = changePartition(alone, {}, rules([1, 3], lowered))
+  const none = changePartition(cleared, { isr: [] }, rules([3], lowered))
+  assert.deepEqual([none.isr, none.elr, none.leader], [[], [1], -1])
+  assert.equal(changePartition(none, {}, rules([2, 3], lowered)).leader, -1)
+})
+
+test('a replica that leaves the ISR stays a candidate until enough other members have a session', () => {
+  const waiting = rules([2, 3], { hasSession: (id) => id === 2 })
+  assert.deepEqual(changePartition(partition({}), { isr: [2, 3] }, waiting).elr, [1])
+  const doubted = changePartition(partition({}), { doubted: [1] }, waiting)
+  assert.deepEqual([doubted.isr, doubted.lastKnownElr], [[2, 3], [1]])
+  assert.equal(changePartition(doubted, {}, waiting), doubted)
+  assert.equal(changePartition(doubted, {}, rules([2, 3])).lastKnownElr, undefined)
+})
+
+test('a replica that lost its data is no eligible leader', () => {
+  const none = partition({ isr: [], elr: [1, 2], leader: -1 })
+  const found = after(none, { lost: [1] }, rules([1, 3]))
+  assert.deepEqual(found, { isr: [], leader: -1, elr: [2], epochs: [0, 1] })
+})
+
+test('without eligible leader replicas the last one in sync stays in the set, and alone may lead again', () => {
+  const by = (alive: readonly number[]) => rules(alive, { usesElr: false })
+  const down = changePartition(partition({ isr: [1] }), { isr: [] }, by([2, 3]))
+  assert.deepEqual([down.isr, down.leader], [[1], -1])
+  const up = changePartition(down, {}, by([1, 2, 3]))
+  assert.deepEqual([up.isr, up.leader], [[1], 1])
+})
+
+test('without eligible leader replicas the last one in sync leads no more once its data is lost: only an unclean one can', () => {
+  const by = () => rules([1, 2, 3], { usesElr: false })
+  const lost = changePartition(partition({ isr: [1], leader: -1 }), { isr: [], lost: [1] }, by())
+  assert.deepEqual([lost.isr, lost.leader], [[], -1])
+  assert.equal(changePartition(lost, {}, by()).leader, -1)
+  assert.equal(changePartition(lost, { uncleanLeader: 1 }, by()).leader, 1)
+})
+
+test('with eligible leader replicas switched off, the last leader stays in the in-sync set', () => {
+  const off = rules([], { usesElr: false })
+  const none = changePartition(partition({ isr: [], elr: [3, 1], leader: -1 }), { isr: [] }, off)
+  assert.deepEqual([none.isr, none.elr, none.leader], [[1], undefined, -1])
+  const up = changePartition(none, {}, rules([1, 3], { usesElr: false }))
+  assert.deepEqual([up.isr, up.leader], [[1], 1])
+})
+
+test('an unclean election makes the named replica the leader if it is live and no other replica can lead', () => {
+  const last = partition({ isr: [1] })
+  assert.equal(after(last, { isr: [] }, rules([2, 3])).leader, -1)
+  const unclean = after(last, { isr: [], uncleanLeader: 3 }, rules([2, 3]))
+  assert.deepEqual(unclean, { isr: [3], leader: 3, elr: [], epochs: [1, 1] })
+  assert.equal(after(last, { isr: [], uncleanLeader: 3 }, rules([2])).leader, -1)
+  assert.equal(after(partition({ isr: [1, 3] }), { isr: [3], uncleanLeader: 2 }, rules([2, 3])).leader, 3)
+})
+
+test('replicas that a reassignment adds raise the required number only at its end, for eligible leader replicas too', () => {
+  const growing = partition({ isr: [1, 2], addingReplicas: [2, 3] })
+  const alone = changePartition(growing, { isr: [1] }, rules([1, 2, 3]))
+  assert.deepEqual([alone.isr, alone.elr], [[1], undefined], 'records are acknowledged without replica 2 from now on')
+  const grown = changePartition(growing, { isr: [1, 2, 3] }, rules([1, 2, 3]))
+  assert.equal(grown.addingReplicas, undefined)
+  assert.deepEqual(changePartition(grown, { isr: [1] }, rules([1])).elr, [2, 3])
+})
+
+test('the preferred leader is elected where it is in sync and alive', () => {
+  const moved = partition({ leader: 2 })
+  assert.equal(after(moved, { leader: 'preferred' }, rules([1, 2, 3])).leader, 1)
+  assert.equal(after(moved, { leader: 'preferred' }, rules([2, 3])).leader, 2)
+  assert.equal(after(partition({ leader: 2, isr: [2, 3] }), { leader: 'preferred' }, rules([1, 2, 3])).leader, 2)
+})
+
+test('a renewed leader stays and gets a new epoch: it may have lost what was not synced', () => {
+  const found = after(partition(), { leader: 'renewed' }, rules([1, 2, 3]))
+  assert.deepEqual(found, { isr: [1, 2, 3], leader: 1, elr: [], epochs: [1, 1] })
+})
+
+test('replicas in doubt stay candidates, and lead only after a comparison, or if there is nothing to compare', () => {
+  const leaderless = partition({ isr: [1], elr: [2], leader: -1 })
+  const next = changePartition(leaderless, { isr: [], doubted: [1] }, rules([1]))
+  assert.deepEqual([next.leader, next.isr, next.elr, next.lastKnownElr], [-1, [], [2], [1]])
+  assert.equal(changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader, 2, 'one that is not in doubt')
+  const both = changePartition(next, { doubted: [2] }, rules([1, 2]))
+  assert.deepEqual([both.leader, both.elr, both.lastKnownElr], [-1, undefined, [1, 2]])
+  const led = changePartition(both, { recoveredLeader: 2 }, rules([1, 2]))
+  assert.deepEqual([led.leader, led.isr, led.lastKnownElr], [2, [2], [1]])
+  assert.equal(changePartition(led, { isr: [2, 3] }, rules([2, 3])).lastKnownElr, undefined)
+  assert.equal(changePartition(both, { lost: [2] }, rules([1])).leader, 1)
+  assert.equal(changePartition(both, { lost: [2] }, rules([1, 3])).leader, -1, 'replica 3 may continue its log')
+})
+
+test('where eligible leader replicas are switched off, one of them that stays a replica is remembered', () => {
+  const off = rules([], { usesElr: false })
+  const leaderless = partition({ replicas: [4, 1, 2], isr: [], elr: [2, 4], leader: -1, addingReplicas: [4] })
+  const next = changePartition(leaderless, { assignment: { replicas: [1, 2], adding: [], removing: [] } }, off)
+  assert.deepEqual([next.isr, next.elr, next.leader], [[2], undefined, -1])
+  assert.deepEqual(changePartition(leaderless, { lost: [4] }, off).isr, [2])
+  const known = partition({ isr: [], lastKnownElr: [3], leader: -1 })
+  assert.deepEqual(changePartition(known, {}, off).lastKnownElr, [3])
+})

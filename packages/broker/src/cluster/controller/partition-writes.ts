@@ -1,0 +1,105 @@
+/** Turns changes of single partitions into writes of whole partitions documents, whose revisions are compared. Pure. */
+import { assert } from '@ottla/base'
+import {
+  type ChangeSet,
+  encodePartitions,
+  isEligible,
+  type MetadataImage,
+  type PartitionImage,
+  partitionOf,
+  partitionsKey,
+  type TopicImage,
+  type Uuid,
+} from '@ottla/metadata'
+import { type BrokerConfig, TopicConfig } from '../../config.ts'
+import type { ElectionRules } from './partition-change.ts'
+
+/** At level 1 or higher, partitions have eligible leader replicas (KIP-966). */
+const ELR_FEATURE = 'eligible.leader.replicas.version'
+
+/** Returns the next state of the partition, or the same object if nothing changes. */
+export type PartitionEdit = (partition: PartitionImage, topic: TopicImage) => PartitionImage
+
+/** One set for each partitions document in which the edit changes something; partitions that no topic shows are left alone. */
+export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?: readonly Uuid[]): ChangeSet[] {
+  const sets: ChangeSet[] = []
+  for (const topicId of only ?? image.partitionsDocuments.keys()) {
+    const topic = image.topicsById.get(topicId)
+    if (topic === undefined) continue
+    for (const { first, revision, partitions } of image.partitionsDocuments.get(topicId) ?? []) {
+      if (first >= topic.partitions.length) continue
+      const next = partitions.map((partition) => edit(partition, topic))
+      if (next.every((partition, i) => partition === partitions[i])) continue
+      for (const [i, partition] of next.entries()) assertNext(image, partitions[i]!, partition)
+      const key = partitionsKey(topicId, first)
+      sets.push({ ifRevision: [{ key, revision }], puts: [{ key, value: encodePartitions(next) }], deletes: [] })
+    }
+  }
+  return sets
+}
+
+/** Brokers ignore a partition whose epochs are not newer, and late requests of a former leader would be obeyed. */
+function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: PartitionImage): void {
+  if (next === before) return
+  assert(next.index === before.index, 'A partition keeps its place in its document')
+  assert(next.partitionEpoch > before.partitionEpoch, 'Each change of a partition raises its epoch')
+  const isLedAnew = next.leader !== before.leader
+  assert(next.leaderEpoch >= before.leaderEpoch + (isLedAnew ? 1 : 0), 'Each new leader has a higher leader epoch')
+  const areKnown = next.replicas.every((id) => brokers.has(id) || before.replicas.includes(id))
+  assert(areKnown, 'Only registered brokers get new replicas')
+}
+
+/** Gathers the changes of one plan. A later change of a partition builds on an earlier one: a request may name it twice. */
+export class PartitionChanges {
+  readonly #image: MetadataImage
+  readonly #changed = new Map<Uuid, Map<number, PartitionImage>>()
+
+  constructor(image: MetadataImage) {
+    this.#image = image
+  }
+
+  /** The partition with the changes so far; undefined if it does not exist. */
+  get(topicId: Uuid, index: number): PartitionImage | undefined {
+    return this.#changed.get(topicId)?.get(index) ?? partitionOf(this.#image, topicId, index)
+  }
+
+  set(topicId: Uuid, partition: PartitionImage): void {
+    const ofTopic = this.#changed.get(topicId) ?? new Map<number, PartitionImage>()
+    this.#changed.set(topicId, ofTopic.set(partition.index, partition))
+  }
+
+  sets(): ChangeSet[] {
+    const edit: PartitionEdit = (partition, topic) => this.get(topic.id, partition.index) ?? partition
+    return editPartitions(this.#image, edit, [...this.#changed.keys()])
+  }
+}
+
+export interface TopicRules extends ElectionRules {
+  /** `unclean.leader.election.enable`: rather a leader that lacks acknowledged records than no leader. */
+  readonly allowsUnclean: boolean
+}
+
+/** The election rules of each topic in this image. The returned function computes them once for each topic. */
+export function electionRules(
+  image: MetadataImage,
+  config: BrokerConfig,
+  eligible: (brokerId: number) => boolean = (id) => isEligible(image, id),
+): (topic: Pick<TopicImage, 'id' | 'configs'>) => TopicRules {
+  const usesElr = (image.features.levels.get(ELR_FEATURE) ?? 0) >= 1
+  const known = new Map<Uuid, TopicRules>()
+  return (topic) => {
+    let rules = known.get(topic.id)
+    if (rules === undefined) {
+      const settings = new TopicConfig(config, topic.configs)
+      rules = {
+        isEligible: eligible,
+        hasSession: (id) => image.sessions.has(id),
+        minInSyncReplicas: settings.number('min.insync.replicas'),
+        allowsUnclean: settings.boolean('unclean.leader.election.enable'),
+        usesElr,
+      }
+      known.set(topic.id, rules)
+    }
+    return rules
+  }
+}

@@ -1,0 +1,249 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import * as fc from '@ottla/base/testing/fast-check.ts'
+import { applyRevision, encodeSupports, supportsKey } from '@ottla/metadata'
+import { plaintext } from '../../testing/one-broker.ts'
+import { clusterImage } from '../../testing/plan-image.ts'
+import { type PlaceableBroker, placeableBroker, placeReplicas } from './placement.ts'
+
+const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
+const request = { count: 3, replicationFactor: 2, start: 0 }
+
+/** Ids are dealt to the racks in blocks. */
+function racksOf(...sizes: number[]): PlaceableBroker[] {
+  return sizes
+    .flatMap((size, rack) => Array.from({ length: size }, () => `r${rack}`))
+    .map((rack, id) => broker(id, rack))
+}
+
+function heldBy(brokers: readonly PlaceableBroker[], ids: readonly number[]): number[] {
+  return brokers.map(({ id }) => ids.filter((one) => one === id).length)
+}
+
+const leadersOf = (placed: readonly number[][]): number[] => placed.map(([leader]) => leader!)
+const rangeOf = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts)
+
+function assertEvenRounds(
+  brokers: readonly PlaceableBroker[],
+  asked: { replicationFactor: number; start: number },
+): void {
+  const placed = placeReplicas(brokers, { ...asked, count: 3 * brokers.length })
+  for (let first = 0; first < placed.length; first += brokers.length) {
+    const round = placed.slice(first, first + brokers.length)
+    const ranges = [leadersOf(round), round.flat()].map((ids) => rangeOf(heldBy(brokers, ids)))
+    if (ranges.some((range) => range > 0)) assert.fail(`uneven: ${JSON.stringify({ ...asked, round })}`)
+  }
+}
+
+test('in clusters of usual sizes, each round gives each broker as many leaders and replicas, for every start', () => {
+  for (const sizes of [[3], [4], [5], [6], [12], [2, 2], [3, 3], [2, 2, 2], [3, 3, 3], [4, 4, 4], [2, 2, 2, 2]]) {
+    const brokers = racksOf(...sizes)
+    // After so many starts, the places of leaders and followers repeat.
+    const starts = brokers.length * sizes[0]! * Math.max(1, sizes[0]! - 1) * Math.max(1, sizes.length - 1)
+    for (let start = 0; start < starts; start++) {
+      for (const replicationFactor of [2, 3]) assertEvenRounds(brokers, { replicationFactor, start })
+    }
+  }
+})
+
+test('for any racks of equal size, with any equal machines, each round is even', () => {
+  const upTo = (max: number) => fc.integer({ min: 1, max })
+  const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
+  fc.assert(
+    fc.property(shapes, ({ racks, machines, each, factor, start }) => {
+      const brokers = racksOf(...Array.from({ length: racks }, () => machines * each)).map((one) => ({
+        ...one,
+        machine: `m${Math.floor(one.id / each)}`,
+      }))
+      assertEvenRounds(brokers, { replicationFactor: Math.min(factor, brokers.length), start })
+    }),
+  )
+})
+
+test('the unfenced brokers get equally many replicas while one is fenced', () => {
+  const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, null, id === 3))
+  for (let start = 0; start < 20; start++) {
+    const placed = placeReplicas(brokers, { count: 5, replicationFactor: 3, start })
+    assert.deepEqual(heldBy(brokers, placed.flat()), [3, 3, 0, 3, 3, 3])
+  }
+})
+
+test('with three racks of any sizes, the brokers of a rack differ by at most one replica', () => {
+  const size = fc.integer({ min: 1, max: 4 })
+  fc.assert(
+    fc.property(fc.tuple(size, size, size), fc.integer({ min: 1, max: 40 }), fc.nat(12_000), (sizes, count, start) => {
+      const brokers = racksOf(...sizes)
+      const ids = placeReplicas(brokers, { count, replicationFactor: 3, start }).flat()
+      for (const rack of Map.groupBy(brokers, (one) => one.rack).values()) assert.ok(rangeOf(heldBy(rack, ids)) <= 1)
+    }),
+  )
+})
+
+test('a leader has each broker of the other racks as its first follower, over rounds and over starts', () => {
+  const brokers = racksOf(3, 3, 3)
+  const rounds = placeReplicas(brokers, { count: 6 * 9, replicationFactor: 3, start: 4 })
+  const topics = Array.from({ length: 6 * 9 }, (_, start) =>
+    placeReplicas(brokers, { count: 1, replicationFactor: 3, start }),
+  )
+  for (const placed of [rounds, topics.flat()]) {
+    const followers = placed.filter(([leader]) => leader === 0).map(([, follower]) => follower)
+    assert.deepEqual(followers.toSorted(), [3, 4, 5, 6, 7, 8])
+  }
+})
+
+test('with unequal racks or a fenced broker, no broker takes over more than half of the leaderships of another', () => {
+  const withFenced = racksOf(2, 2, 2).map((one) => ({ ...one, fenced: one.id === 0 }))
+  for (const brokers of [racksOf(3, 2, 2), withFenced]) {
+    const count = 12 * brokers.filter(({ fenced }) => !fenced).length
+    for (let start = 0; start < 120; start++) {
+      const placed = placeReplicas(brokers, { count, replicationFactor: 3, start })
+      for (const same of Map.groupBy(placed, ([leader, second]) => `${leader} ${second}`).values()) {
+        assert.ok(same.length <= 6, `start ${start}: ${same.length} of 12 like ${same[0]}`)
+      }
+    }
+  }
+})
+
+test('leaders go round all brokers', () => {
+  const placed = placeReplicas([broker(3), broker(1), broker(2)], { ...request, count: 6 })
+  assert.deepEqual(
+    placed.map(([leader]) => leader),
+    [1, 2, 3, 1, 2, 3],
+  )
+})
+
+test('a second turn shifts the followers, so that the load of a lost broker spreads', () => {
+  const placed = placeReplicas([broker(1), broker(2), broker(3)], { ...request, count: 6 })
+  assert.deepEqual(placed, [
+    [1, 2],
+    [2, 3],
+    [3, 1],
+    [1, 3],
+    [2, 1],
+    [3, 2],
+  ])
+})
+
+test('added partitions even out the leaders and replicas of the topic, whatever the starts', () => {
+  const brokers = racksOf(2, 2, 2)
+  fc.assert(
+    fc.property(fc.integer({ min: 1, max: 11 }), fc.nat(6000), fc.nat(6000), (count, first, second) => {
+      const existing = placeReplicas(brokers, { count, replicationFactor: 3, start: first })
+      const all = [
+        ...existing,
+        ...placeReplicas(brokers, { existing, count: 12 - count, replicationFactor: 3, start: second }),
+      ]
+      assert.equal(rangeOf(heldBy(brokers, leadersOf(all))), 0)
+      // After a partial round, a broker that has yet to lead may have its share of replicas already.
+      assert.ok(rangeOf(heldBy(brokers, all.flat())) <= (count === 6 ? 0 : 2))
+    }),
+  )
+})
+
+test('no rack holds two replicas while another holds none', () => {
+  const brokers = [broker(1, 'a'), broker(2, 'a'), broker(3, 'b'), broker(4, 'b')]
+  for (const replicas of placeReplicas(brokers, { ...request, count: 12 })) {
+    assert.equal(new Set(replicas.map((id) => (id < 3 ? 'a' : 'b'))).size, 2)
+  }
+})
+
+test('racks share the replicas evenly, also where there are fewer racks than replicas', () => {
+  const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, id < 4 ? 'a' : 'b'))
+  for (const replicas of placeReplicas(brokers, { ...request, count: 30, replicationFactor: 4 })) {
+    assert.equal(replicas.filter((id) => id < 4).length, 2, `${replicas}`)
+  }
+})
+
+test('brokers of one rack hold equally many replicas, and the first followers of a leader vary', () => {
+  const brokers = ['a', 'a', 'b', 'b', 'c', 'c', 'c'].map((rack, i) => broker(i + 1, rack))
+  const placed = placeReplicas(brokers, { ...request, count: 7 * 12, replicationFactor: 3 })
+  const held = brokers.map(({ id }) => placed.filter((replicas) => replicas.includes(id)).length)
+  assert.deepEqual(held, [42, 42, 42, 42, 28, 28, 28])
+  const nextOfFirst = placed.filter(([leader]) => leader === 1).map(([, second]) => second)
+  assert.ok(new Set(nextOfFirst).size >= 4, `${nextOfFirst}`)
+})
+
+test('replicas are on different machines without being told, and brokers hold equally many of them', () => {
+  const brokers = [1, 2, 3, 4, 5, 6].map((id) => ({ ...broker(id), machine: `m${Math.ceil(id / 2)}` }))
+  const placed = placeReplicas(brokers, { ...request, count: 60, replicationFactor: 3 })
+  for (const replicas of placed) assert.equal(new Set(replicas.map((id) => Math.ceil(id / 2))).size, 3, `${replicas}`)
+  const held = brokers.map(({ id }) => placed.filter((replicas) => replicas.includes(id)).length)
+  assert.deepEqual(new Set(held), new Set([30]))
+})
+
+test('the machine is what the registered process of a broker has told, not an earlier one', () => {
+  const machineAfter = (incarnation: string): string | undefined => {
+    const value = encodeSupports({ incarnation, ranges: new Map(), machine: 'm' })
+    const image = applyRevision(clusterImage([{}]), 21, [{ key: supportsKey(2), value, revision: 21 }])
+    return placeableBroker(image, 2)?.machine
+  }
+  assert.equal(machineAfter(plaintext(2).incarnation), 'm')
+  assert.equal(machineAfter('another'), undefined)
+})
+
+test('brokers that tell no machine are placed as if each had one of its own', () => {
+  const told = [1, 2, 3, 4].map((id) => ({ ...broker(id), machine: `m${9 - id}` }))
+  const untold = [1, 2, 3, 4].map((id) => broker(id))
+  const mixed = [{ ...broker(1), machine: 'm' }, { ...broker(2), machine: 'm' }, broker(3)]
+  const many = { ...request, count: 24, replicationFactor: 3 }
+  assert.deepEqual(placeReplicas(told, many), placeReplicas(untold, many))
+  for (const replicas of placeReplicas(mixed, { ...request, count: 12 })) assert.ok(replicas.includes(3))
+})
+
+test('for any racks of machines, replicas share a machine or a rack only where there are too few', () => {
+  const machines = fc.array(
+    fc.record({ rack: fc.constantFrom('a', 'b', 'c'), brokers: fc.integer({ min: 1, max: 3 }) }),
+    {
+      minLength: 1,
+      maxLength: 5,
+    },
+  )
+  fc.assert(
+    fc.property(machines, fc.nat(100), fc.integer({ min: 1, max: 4 }), (all, start, rf) => {
+      const names = all.flatMap(({ rack, brokers }, i) =>
+        Array.from({ length: brokers }, () => ({ rack, machine: `m${i}` })),
+      )
+      const brokers = names.map((place, i) => ({ ...broker(i + 1), ...place }))
+      const replicationFactor = Math.min(rf, brokers.length)
+      const racks = new Set(all.map(({ rack }) => rack)).size
+      for (const replicas of placeReplicas(brokers, { count: 12, replicationFactor, start })) {
+        const places = replicas.map((id) => names[id - 1]!)
+        assert.equal(new Set(places.map(({ machine }) => machine)).size, Math.min(replicationFactor, all.length))
+        assert.equal(new Set(places.map(({ rack }) => rack)).size, Math.min(replicationFactor, racks))
+      }
+    }),
+  )
+})
+
+test('a fenced broker never leads and comes last', () => {
+  const brokers = [broker(1, 'a', true), broker(2, 'b'), broker(3, 'c')]
+  for (const [leader, second] of placeReplicas(brokers, { ...request, count: 9, replicationFactor: 3 })) {
+    assert.ok(leader !== 1 && second !== 1)
+  }
+})
+
+test('for any brokers, replicas are distinct and leaders differ by at most one partition', () => {
+  const brokers = fc.uniqueArray(
+    fc.record({ id: fc.nat(50), rack: fc.constantFrom(null, 'a', 'b'), fenced: fc.constant(false) }),
+    {
+      selector: ({ id }) => id,
+      minLength: 1,
+      maxLength: 9,
+    },
+  )
+  fc.assert(
+    fc.property(
+      brokers,
+      fc.nat(100),
+      fc.integer({ min: 1, max: 9 }),
+      fc.integer({ min: 1, max: 40 }),
+      (all, start, rf, count) => {
+        const replicationFactor = Math.min(rf, all.length)
+        const placed = placeReplicas(all, { count, replicationFactor, start })
+        for (const replicas of placed) assert.equal(new Set(replicas).size, replicationFactor)
+        const led = all.map(({ id }) => placed.filter(([leader]) => leader === id).length)
+        assert.ok(Math.max(...led) - Math.min(...led) <= 1)
+      },
+    ),
+  )
+})

@@ -1,0 +1,85 @@
+/** The result of a planner, and how plans become commits within the limits of the store. Pure. */
+import { assert } from '@ottla/base'
+import {
+  type ChangeSet,
+  COMMIT_BYTES_MAX,
+  COMMIT_OPERATIONS_MAX,
+  changeSetBytes,
+  changeSetOperations,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+
+/** A command that passed all checks: the changes in order, and the outcome once all of them are committed. */
+export interface Plan<Success> {
+  /** Usually one; none if there is nothing to change; several if the changes do not fit into one commit. */
+  readonly sets: readonly ChangeSet[]
+  readonly success: Success
+}
+
+/** One commit, and the plans (by their index in the list) that it completes. */
+export interface PackedCommit {
+  readonly set: ChangeSet
+  readonly finishes: readonly number[]
+}
+
+/** The controller adds the compare of its own epoch to each commit. */
+export const SET_OPERATIONS_MAX = COMMIT_OPERATIONS_MAX - 1
+export const SET_BYTES_MAX = COMMIT_BYTES_MAX - 1024
+
+/** Runs a planner. A ProtocolError that it throws is its outcome. Any other error is a bug, and is thrown on. */
+export function attempt<Success>(plan: () => Success): Success | ProtocolError {
+  try {
+    return plan()
+  } catch (error) {
+    if (error instanceof ProtocolError) return error
+    throw error
+  }
+}
+
+/** Joins the plans into few commits. The sets of each plan stay in order. */
+export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
+  const commits: { set: ChangeSet; finishes: number[] }[] = []
+  for (const [i, sets] of plans.entries()) {
+    for (const set of sets) {
+      assert(fits(set), 'A change set fits into a commit')
+      const last = commits.at(-1)
+      const joined = last === undefined || overlap(last.set, set) ? null : join(last.set, set)
+      if (last !== undefined && joined !== null && fits(joined)) last.set = joined
+      else commits.push({ set, finishes: [] })
+    }
+    if (sets.length > 0) commits.at(-1)!.finishes.push(i)
+  }
+  return commits
+}
+
+/** Cuts changes that may be committed in any order into sets that fit. Each key is compared in the commit that writes it. */
+export function cut({ ifRevision, puts, deletes }: ChangeSet): ChangeSet[] {
+  const compared = new Map(ifRevision.map((compare) => [compare.key, [compare]]))
+  const single: ChangeSet[] = [
+    ...puts.map((put) => ({ ifRevision: compared.get(put.key) ?? [], puts: [put], deletes: [] })),
+    ...deletes.map((key) => ({ ifRevision: compared.get(key) ?? [], puts: [], deletes: [key] })),
+  ]
+  return pack(single.map((set) => [set])).map(({ set }) => set)
+}
+
+function fits(set: ChangeSet): boolean {
+  return changeSetOperations(set) <= SET_OPERATIONS_MAX && changeSetBytes(set) <= SET_BYTES_MAX
+}
+
+/** A commit may write a key only once. The second of two such commits is a conflict, because the first changes the revision. */
+function overlap(first: ChangeSet, second: ChangeSet): boolean {
+  const written = new Set(writtenKeys(first))
+  return writtenKeys(second).some((key) => written.has(key))
+}
+
+function writtenKeys({ puts, deletes }: ChangeSet): string[] {
+  return [...puts.map(({ key }) => key), ...deletes]
+}
+
+function join(first: ChangeSet, second: ChangeSet): ChangeSet {
+  return {
+    ifRevision: [...first.ifRevision, ...second.ifRevision],
+    puts: [...first.puts, ...second.puts],
+    deletes: [...first.deletes, ...second.deletes],
+  }
+}

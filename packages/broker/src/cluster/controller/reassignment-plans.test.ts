@@ -1,0 +1,264 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetadataImage, PartitionImage } from '@ottla/metadata'
+import { loadConfig } from '../../config.ts'
+import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
+import { planAlterPartitions } from './isr-plans.ts'
+import { type LivenessOptions, planLiveness } from './liveness-plans.ts'
+import { planAlterReassignments } from './reassignment-plans.ts'
+
+const CONFIG = loadConfig({ overrides: {} }).config
+const BROKERS = [1, 2, 3, 4, 5]
+
+function imageOf(
+  fields: Partial<PartitionImage> = {},
+  options: { fenced?: number[]; min?: string; unclean?: boolean } = {},
+) {
+  const { fenced = [], min = '2', unclean = false } = options
+  const configs = { 'min.insync.replicas': min, ...(unclean && { 'unclean.leader.election.enable': 'true' }) }
+  return clusterImage([fields], { brokers: BROKERS, fenced, configs })
+}
+
+/** The image after the reassignment of partition 0, which must be accepted. */
+function reassign(image: MetadataImage, replicas: readonly number[] | null): MetadataImage {
+  const partitions = [{ topic: 't', index: 0, replicas }]
+  const plan = planAlterReassignments(image, { allowsFactorChange: true, partitions }, CONFIG)
+  assert.deepEqual(plan.success, [{ topic: 't', index: 0, error: null }])
+  return written(image, plan.sets)
+}
+
+function refusal(image: MetadataImage, replicas: number[] | null, allowsFactorChange = true, topic = 't', index = 0) {
+  const command = { allowsFactorChange, partitions: [{ topic, index, replicas }] }
+  const plan = planAlterReassignments(image, command, CONFIG)
+  if (plan.success[0]!.error !== null) assert.deepEqual(plan.sets, [])
+  return plan.success[0]!.error?.name ?? null
+}
+
+/** The image once the leader's wish for this in-sync set is written. */
+function inSync(image: MetadataImage, isr: readonly number[]): MetadataImage {
+  const { leader, leaderEpoch, partitionEpoch } = partitionIn(image)
+  const wanted = isr.map((id) => ({ id, brokerEpoch: 10 + id }))
+  const partitions = [{ topicId: TOPIC_ID, index: 0, leaderEpoch, partitionEpoch, isr: wanted }]
+  const plan = planAlterPartitions(image, [{ brokerId: leader, brokerEpoch: 10 + leader, partitions }], CONFIG)
+  assert.ok(plan.sets.length > 0)
+  return written(image, plan.sets)
+}
+
+function seen(image: MetadataImage) {
+  const { replicas, isr, leader, leaderEpoch, addingReplicas = [], removingReplicas = [], elr } = partitionIn(image)
+  return { replicas, isr, leader, leaderEpoch, adding: addingReplicas, removing: removingReplicas, ...(elr && { elr }) }
+}
+
+const settled = { adding: [], removing: [] }
+
+test('added and removed replicas are replicas until the target is in sync; then the others are removed and the leader moves', () => {
+  const begun = reassign(imageOf(), [4, 5, 1])
+  assert.deepEqual(seen(begun), {
+    replicas: [4, 5, 1, 2, 3],
+    isr: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 4,
+    adding: [4, 5],
+    removing: [2, 3],
+  })
+  const half = inSync(begun, [1, 2, 3, 4])
+  assert.deepEqual(seen(half).replicas, [4, 5, 1, 2, 3])
+  assert.deepEqual(seen(inSync(half, [1, 2, 3, 4, 5])), {
+    replicas: [4, 5, 1],
+    isr: [1, 4, 5],
+    leader: 1,
+    leaderEpoch: 5,
+    ...settled,
+  })
+})
+
+test('the target keeps its order; added and removed replicas are listed by id', () => {
+  const begun = reassign(imageOf({ replicas: [3, 2, 1] }), [5, 4])
+  assert.deepEqual(seen(begun), {
+    replicas: [5, 4, 1, 2, 3],
+    isr: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 4,
+    adding: [4, 5],
+    removing: [1, 2, 3],
+  })
+})
+
+test('a removed leader is replaced by the first target replica, in a new epoch', () => {
+  const begun = reassign(imageOf(), [4, 2, 3])
+  assert.deepEqual(seen(inSync(begun, [1, 2, 3, 4])), {
+    replicas: [4, 2, 3],
+    isr: [2, 3, 4],
+    leader: 4,
+    leaderEpoch: 5,
+    ...settled,
+  })
+})
+
+test('a new order needs no move, and fewer replicas need only the remaining ones in sync', () => {
+  assert.deepEqual(seen(reassign(imageOf(), [3, 2, 1])), {
+    replicas: [3, 2, 1],
+    isr: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 4,
+    ...settled,
+  })
+  assert.deepEqual(seen(reassign(imageOf(), [2, 3])), {
+    replicas: [2, 3],
+    isr: [2, 3],
+    leader: 2,
+    leaderEpoch: 5,
+    ...settled,
+  })
+  const waiting = reassign(imageOf({ isr: [1, 2] }), [2, 3])
+  assert.deepEqual(seen(waiting).removing, [1])
+  assert.deepEqual(seen(inSync(waiting, [1, 2, 3])).replicas, [2, 3])
+})
+
+test('no replica is removed while an original one that stays is not in sync', () => {
+  for (const min of ['1', '2', '3']) {
+    const image = imageOf({ isr: [1, 2] }, { min })
+    const late = inSync(reassign(image, [2, 3, 4]), [1, 2, 4])
+    assert.deepEqual([seen(late).replicas, seen(late).adding], [[2, 3, 4, 1], [4]])
+    assert.deepEqual(seen(inSync(late, [1, 2, 4, 3])).replicas, [2, 3, 4])
+  }
+})
+
+test('more replicas come without anybody going', () => {
+  const begun = reassign(imageOf(), [1, 2, 3, 4])
+  assert.deepEqual([seen(begun).adding, seen(begun).removing], [[4], []])
+  assert.deepEqual(seen(inSync(begun, [1, 2, 3, 4])), {
+    replicas: [1, 2, 3, 4],
+    isr: [1, 2, 3, 4],
+    leader: 1,
+    leaderEpoch: 4,
+    ...settled,
+  })
+})
+
+test('after a cancellation the partition has its original replicas, and added ones leave the in-sync set', () => {
+  const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
+  assert.deepEqual(seen(reassign(half, null)), {
+    replicas: [1, 2, 3],
+    isr: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 5,
+    ...settled,
+  })
+})
+
+test('a second reassignment starts from the original replicas: added ones that are no target any more are removed', () => {
+  const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
+  const again = reassign(half, [5, 2, 1])
+  assert.deepEqual(seen(again), {
+    replicas: [5, 2, 1, 3],
+    isr: [1, 2, 3],
+    leader: 1,
+    leaderEpoch: 5,
+    adding: [5],
+    removing: [3],
+  })
+  assert.deepEqual(seen(reassign(again, null)).replicas.toSorted(), [1, 2, 3])
+})
+
+test('a cancellation is refused if only added replicas have all records, even if unclean elections are allowed', () => {
+  const only4 = { replicas: [4, 2, 3, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] }
+  for (const unclean of [false, true]) {
+    assert.equal(refusal(imageOf(only4, { unclean }), null), 'INVALID_REPLICA_ASSIGNMENT')
+  }
+})
+
+test('without a leader no replica is removed at once: it may have the last copy of some records', () => {
+  const moving = { replicas: [2, 1], isr: [], leader: -1, addingReplicas: [2], removingReplicas: [1] }
+  for (const elr of [{}, { elr: [1] }]) {
+    assert.equal(refusal(imageOf({ ...moving, ...elr }), null), 'INVALID_REPLICA_ASSIGNMENT')
+    assert.equal(refusal(imageOf({ ...moving, ...elr }), [3]), 'INVALID_REPLICA_ASSIGNMENT')
+  }
+  assert.deepEqual(seen(reassign(imageOf(moving), [2, 3])).replicas, [2, 3, 1])
+})
+
+test('an added replica that may lead is removed only when the target is in sync: the leader may lose its disk', () => {
+  const moving = { replicas: [2, 3, 1], isr: [3], elr: [2], leader: 3, addingReplicas: [2] }
+  for (const target of [[3, 1], null]) {
+    const again = reassign(imageOf(moving), target)
+    assert.deepEqual(seen(again), {
+      replicas: [3, 1, 2],
+      isr: [3],
+      leader: 3,
+      leaderEpoch: 4,
+      adding: [],
+      removing: [2],
+      elr: [2],
+    })
+    assert.deepEqual(seen(inSync(again, [3, 1])).replicas, [3, 1])
+  }
+})
+
+test('a reassignment to the present replicas changes nothing', () => {
+  const image = imageOf()
+  assert.equal(reassign(image, [1, 2, 3]), image)
+  const begun = reassign(image, [4, 2, 3])
+  assert.equal(reassign(begun, [4, 2, 3]), begun)
+})
+
+test('what cannot be is refused, in the order of Kafka', () => {
+  const image = imageOf()
+  assert.equal(refusal(image, [4, 5], true, 'u'), 'UNKNOWN_TOPIC_OR_PARTITION')
+  assert.equal(refusal(image, [4, 5], true, 't', 1), 'UNKNOWN_TOPIC_OR_PARTITION')
+  assert.equal(refusal(image, null, true, 't', 1), 'UNKNOWN_TOPIC_OR_PARTITION')
+  for (const bad of [[], [-1], [1, 1], [6], [4, 6]])
+    assert.equal(refusal(image, bad, false), 'INVALID_REPLICA_ASSIGNMENT')
+  assert.equal(refusal(image, [4, 5], false), 'INVALID_REPLICATION_FACTOR')
+  assert.equal(refusal(image, [4, 5, 1], false), null)
+  assert.equal(refusal(image, null), 'NO_REASSIGNMENT_IN_PROGRESS')
+})
+
+test('the replication factor is that of the reassignment that is under way', () => {
+  const begun = reassign(imageOf(), [4, 5])
+  assert.equal(refusal(begun, [3, 5], false), null)
+  assert.equal(refusal(begun, [3, 5, 1], false), 'INVALID_REPLICATION_FACTOR')
+})
+
+test('the last replica that has all records is not removed before others have them', () => {
+  const moving = imageOf({ replicas: [4, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] })
+  assert.equal(refusal(moving, null), 'INVALID_REPLICA_ASSIGNMENT', 'to take it back would need an unclean election')
+  assert.equal(refusal(moving, [2, 3]), 'INVALID_REPLICA_ASSIGNMENT')
+  const eligible = imageOf({ isr: [], elr: [1], leader: -1 }, { fenced: [1] })
+  assert.deepEqual(seen(reassign(eligible, [4, 5, 2])), {
+    replicas: [4, 5, 2, 1, 3],
+    isr: [],
+    leader: -1,
+    leaderEpoch: 4,
+    adding: [4, 5],
+    removing: [1, 3],
+    elr: [1],
+  })
+})
+
+test('a fenced broker may be a target, and the reassignment waits until it is in sync', () => {
+  const begun = reassign(imageOf({}, { fenced: [4] }), [4, 2, 3])
+  assert.deepEqual(seen(begun).adding, [4])
+})
+
+test('so many replicas that the partition could not be kept are refused', () => {
+  const ids = Array.from({ length: 200 }, (_, i) => 1000 + i)
+  assert.equal(refusal(clusterImage([{}], { brokers: [1, 2, 3, ...ids] }), ids), 'INVALID_REPLICA_ASSIGNMENT')
+})
+
+test('after the death of a broker the reassignment continues under the new leader', () => {
+  const options: LivenessOptions = { config: CONFIG, isGraceOver: false, seenSessions: new Map() }
+  const begun = reassign(imageOf(), [4, 2, 3])
+  const fenced = { ...begun.brokers.get(1)!, fenced: true }
+  const sessions = new Map([...begun.sessions].filter(([id]) => id !== 1))
+  const died = { ...begun, sessions, brokers: new Map([...begun.brokers, [1, fenced]]) }
+  const after = written(died, planLiveness(died, options))
+  assert.deepEqual(seen(after), {
+    replicas: [4, 2, 3, 1],
+    isr: [2, 3],
+    leader: 2,
+    leaderEpoch: 5,
+    adding: [4],
+    removing: [1],
+  })
+  assert.deepEqual(seen(inSync(after, [2, 3, 4])).replicas, [4, 2, 3])
+})

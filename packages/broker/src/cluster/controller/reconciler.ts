@@ -1,0 +1,132 @@
+/**
+ * Keeps registrations and partitions in line with the brokers' sessions and the settings, for one term of the controller:
+ * fences brokers whose session has ended, unfences brokers that are ready, and elects leaders. `liveness-plans.ts` decides
+ * what to change; this file decides when, and commits it.
+ */
+import { aborted } from '@ottla/base'
+import { type MetadataImage, type MetadataWatcher, STORE_AWAY_PAUSE_MS } from '@ottla/metadata'
+import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
+import { dueElections } from './leader-election-plans.ts'
+import { type LivenessOptions, needsReconciling, planLiveness } from './liveness-plans.ts'
+import type { MetadataWriter } from './metadata-writer.ts'
+import { pack } from './plan.ts'
+
+export interface ReconcilerOptions extends ElectionSchedulerOptions {
+  /** The controller epoch of the term. */
+  readonly epoch: number
+  readonly writer: MetadataWriter
+  readonly watcher: MetadataWatcher
+  /** The broker stops. */
+  readonly stopping: AbortSignal
+  /** Runs an operation when all operations before it have ended. */
+  readonly inTurn: <Result>(operation: () => Promise<Result>) => Promise<Result>
+}
+
+/** Commits of unknown outcome in one round. After these, other operations have their turn. */
+const UNKNOWN_MAX = 2
+
+export class Reconciler {
+  readonly #options: ReconcilerOptions
+  /** A session timeout has passed since the election: a broker that has shown no session key since then is gone. */
+  #isGraceOver = false
+  /** The newest image for which there was nothing to change; null if the next round is due whatever the image shows. */
+  #reconciled: MetadataImage | null = null
+  readonly #elections: ElectionScheduler
+
+  constructor(options: ReconcilerOptions) {
+    this.#options = options
+    this.#elections = new ElectionScheduler(() => dueElections(options.watcher.image, this.#liveness), options)
+  }
+
+  get epoch(): number {
+    return this.#options.epoch
+  }
+
+  /** Whether `reconcile` may find something to change. */
+  get isDue(): boolean {
+    const { image } = this.#options.watcher
+    if (this.#reconciled === null || needsReconciling(this.#reconciled, image)) return true
+    // The next comparison is with this image: only neighbouring images are compared quickly.
+    this.#reconciled = image
+    return false
+  }
+
+  get isOver(): boolean {
+    return this.#options.ended.aborted
+  }
+
+  /** Reconciles after each change of sessions, registrations or settings, until the term ends. */
+  async run(): Promise<void> {
+    const { timers, config, ended } = this.#options
+    const sessionMs = config().int('broker.session.timeout.ms')
+    const grace = timers.after(sessionMs, () => void this.#orFail(this.#endGrace()))
+    const looping = this.#orFail(this.#reconcileLoop())
+    await aborted(ended)
+    grace.cancel()
+    await looping
+    await this.#elections[Symbol.asyncDispose]()
+  }
+
+  /**
+   * Commits what `planLiveness` asks for, step by step, until it asks for nothing. Called in an operation's turn. False if
+   * the store does not answer, or refuses changes (an etcd that is full).
+   */
+  async reconcile(): Promise<boolean> {
+    const { writer, watcher, epoch } = this.#options
+    for (let unknown = 0; unknown < UNKNOWN_MAX; ) {
+      if (this.isOver) return true
+      if (writer.isBehind && !(await writer.catchUpInTime())) return false
+      if (this.isOver) return true
+      const { image } = watcher
+      const sets = planLiveness(image, this.#liveness)
+      if (sets.length === 0) {
+        this.#reconciled = image
+        return true
+      }
+      for (const { set } of pack([sets])) {
+        const outcome = await writer.commit(set, epoch)
+        if (outcome.type === 'unknown') unknown += 1
+        if (outcome.type !== 'committed') break
+      }
+    }
+    return false
+  }
+
+  async #reconcileLoop(): Promise<void> {
+    const { watcher, ended } = this.#options
+    while (!this.isOver) {
+      let before = watcher.image
+      await this.#reconcileWithRetry()
+      const changed = watcher.until((image) => {
+        const isNeeded = needsReconciling(before, image)
+        before = image
+        return isNeeded
+      })
+      // A watcher that closes ends the wait as the end of the term does.
+      await Promise.race([changed.catch(() => undefined), aborted(ended)])
+      if (watcher.isClosed) return
+    }
+  }
+
+  /** Between two tries other operations have their turn. */
+  async #reconcileWithRetry(): Promise<void> {
+    const { timers, inTurn, stopping } = this.#options
+    while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_AWAY_PAUSE_MS, { signal: stopping })
+    this.#elections.schedule()
+  }
+
+  get #liveness(): LivenessOptions {
+    const { config, watcher } = this.#options
+    return { config: config(), isGraceOver: this.#isGraceOver, seenSessions: watcher.seenSessions }
+  }
+
+  async #endGrace(): Promise<void> {
+    this.#isGraceOver = true
+    this.#reconciled = null
+    await this.#reconcileWithRetry()
+  }
+
+  async #orFail(work: Promise<void>): Promise<void> {
+    await work.catch(this.#options.onFailure)
+  }
+}

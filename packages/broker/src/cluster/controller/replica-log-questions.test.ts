@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
+import { type ErrorName, errorCode } from '@ottla/protocol'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { clusterImage, TOPIC_ID } from '../../testing/plan-image.ts'
+import { ReplicaLogQuestions, type ReplicaQuestion } from './replica-log-questions.ts'
+import { type KnownReplicas, placeKey, type ReplicaLog } from './replica-logs.ts'
+
+const EPOCH = 4
+const QUESTION: ReplicaQuestion = {
+  topicId: TOPIC_ID,
+  topic: 't',
+  index: 0,
+  leaderEpoch: EPOCH,
+  brokerIds: [1, 2],
+  brokerEpochs: [11, 12],
+}
+const OWN: ReplicaLog = { startOffset: 0, endOffset: 7, lastEpoch: 3 }
+
+type Answer = { readonly start: number; readonly end: number; readonly epoch: number } | ErrorName | 'hang-up' | null
+
+/** Broker 1 asks itself and broker 2, which gives these answers in turn, the last one again and again. */
+async function world(...answers: Answer[]) {
+  const time = new FakeTime()
+  const network = new MemoryNetwork({ timers: time })
+  const other = await FakeBroker.start(network.join('host-2'), 9092)
+  other.on(ListOffsets, ({ replicaId, topics }) => {
+    assert.equal(replicaId, -2)
+    const isLast = topics[0]!.partitions[0]!.timestamp === -1
+    const answer = answers[0]!
+    if (answers.length > 1 && (isLast || typeof answer !== 'object' || answer === null)) answers.shift()
+    if (answer === null || answer === 'hang-up') return answer
+    const told =
+      typeof answer === 'string'
+        ? { errorCode: errorCode(answer) }
+        : { errorCode: 0, offset: isLast ? answer.end : answer.start, leaderEpoch: isLast ? answer.epoch : 0 }
+    return {
+      topics: topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...told })),
+      })),
+    }
+  })
+  const state = { image: clusterImage([{ leader: -1, isr: [] }]) }
+  const questions = new ReplicaLogQuestions({
+    brokerId: 1,
+    own: () => OWN,
+    image: () => state.image,
+    listener: () => 'PLAINTEXT',
+    network: network.join('host-1'),
+    clock: time,
+    timers: time,
+  })
+  return {
+    time,
+    state,
+    other,
+    /** What is known of broker 2, and when. */
+    async ask(runMs: number): Promise<unknown> {
+      const [known, ...more] = await this.answers([QUESTION], runMs)
+      assert.ok(known !== undefined, `no answer within ${runMs} ms`)
+      assert.equal(more.length, 0)
+      const { leaderEpoch, states } = known.get(placeKey(TOPIC_ID, 0))!
+      assert.deepEqual([leaderEpoch, states.get(1)], [EPOCH, OWN])
+      return states.get(2)
+    },
+    /** What has come after this time. */
+    async answers(asked: readonly ReplicaQuestion[], runMs: number): Promise<KnownReplicas[]> {
+      const { signal } = new AbortController()
+      const all: KnownReplicas[] = []
+      const gathering = async (): Promise<void> => {
+        for await (const known of questions.ask(asked, { deadlineMs: time.monotonicMs() + 9000, signal }))
+          all.push(known)
+      }
+      void gathering()
+      await time.run(runMs)
+      return all.slice()
+    },
+  }
+}
+
+test('a broker tells where its replica starts and ends, and the epoch of the last record', async () => {
+  const w = await world({ start: 3, end: 9, epoch: 2 })
+  assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
+})
+
+test('an earlier version answers with the epoch of the partition, so the epoch of its last record is not known', async () => {
+  const w = await world({ start: 3, end: 9, epoch: EPOCH })
+  assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
+})
+
+for (const [what, first] of [
+  ['a lost answer', null],
+  ['a broken connection', 'hang-up'],
+  ['a replica whose log is being cut', 'NOT_LEADER_OR_FOLLOWER'],
+  ['a broker that does not know the leader epoch yet', 'UNKNOWN_LEADER_EPOCH'],
+  ['a log that is opened again after a failure', 'KAFKA_STORAGE_ERROR'],
+] as const) {
+  test(`${what}: the broker is asked again`, async () => {
+    const w = await world(first, { start: 0, end: 9, epoch: 2 })
+    assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
+  })
+}
+
+test('a broker that never answers, or only that its log has failed, holds the others up until the deadline', async () => {
+  assert.equal(await (await world(null)).ask(12_000), 'silent')
+  assert.equal(await (await world('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
+})
+
+test('a broker that is fenced is not asked any more', async () => {
+  const w = await world('NOT_LEADER_OR_FOLLOWER')
+  w.time.after(500, () => {
+    w.state.image = clusterImage([{ leader: -1, isr: [] }], { fenced: [2] })
+  })
+  assert.equal(await w.ask(700), 'silent')
+})
+
+test('a partition does not wait for a broker that has no replica of it', async () => {
+  const w = await world(null)
+  const own = { ...QUESTION, index: 1, brokerIds: [1], brokerEpochs: [11] }
+  const all = await w.answers([QUESTION, own], 50)
+  assert.deepEqual(
+    all.map((known) => [...known.keys()]),
+    [[placeKey(TOPIC_ID, 1)]],
+  )
+})
+
+test('a broker with a failed log is asked less and less often, by one connection', async () => {
+  const w = await world('KAFKA_STORAGE_ERROR')
+  assert.equal(await w.ask(9000), 'failed')
+  const count = (api: string) => w.other.asked.filter(({ name }) => name === api).length
+  assert.equal(count('ApiVersions'), 1)
+  assert.ok(count('ListOffsets') < 30, `${count('ListOffsets')} requests`)
+})
+
+test('a broker that takes this one for a client is asked by a new connection', async () => {
+  const w = await world('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
+  assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
+  assert.equal(w.other.asked.filter(({ name }) => name === 'ApiVersions').length, 2)
+})

@@ -1,0 +1,131 @@
+/**
+ * Compares the logs of a partition without a leader, and chooses the replica that leads (KIP-966). Pure;
+ * `replica-log-questions.ts` asks the brokers.
+ *
+ * 1. Replicas with records come first: the highest epoch of the last record, then the highest end offset. The epochs count only
+ *    if all of these replicas report them; a broker of an earlier version does not. Records below the log start offset of any
+ *    replica are deleted, and do not count.
+ * 2. Then replicas of live brokers that did not answer in time: they may have records.
+ * 3. Replicas without records come last, by their end offsets.
+ *
+ * Between equal ends the higher log start offset wins. A replica whose log has failed cannot lead.
+ */
+import type { PartitionImage, Uuid } from '@ottla/metadata'
+import { lastKnownElrOf, possibleLeaders } from './partition-change.ts'
+
+export interface ReplicaLog {
+  readonly startOffset: number
+  readonly endOffset: number
+  /** The leader epoch of the last record; null if it is not known. */
+  readonly lastEpoch: number | null
+}
+
+/** `silent`: no answer in time. `failed`: the log is offline after an error of the disk. */
+export type ReplicaState = ReplicaLog | 'silent' | 'failed'
+
+/** What the replicas of one partition answered, while it had no leader in this leader epoch. */
+export interface ReplicaStates {
+  readonly leaderEpoch: number
+  /** By broker id. */
+  readonly states: ReadonlyMap<number, ReplicaState>
+}
+
+/** By `placeKey`. */
+export type KnownReplicas = ReadonlyMap<string, ReplicaStates>
+
+export function placeKey(topicId: Uuid, index: number): string {
+  return `${index}/${topicId}`
+}
+
+/**
+ * The replica that leads after an unclean recovery: the best of the candidates that have reported. If none has, a live one that did not
+ * answer, so that a partition does not depend on answers indefinitely; undefined if there is none.
+ * `isComplete`: no candidate is missing. A crash only shortens a log, so if any candidate still has all committed records, the best
+ * one has them.
+ *
+ * Another replica wins only if its log provably continues that of the best candidate. A higher epoch proves nothing: it may belong
+ * to records that were never committed, at offsets where a later leader has committed older ones.
+ */
+export function recovered(
+  partition: PartitionImage,
+  { live, states }: { readonly live: readonly number[]; readonly states: ReplicaStates },
+): { readonly leader: number; readonly isComplete: boolean } | undefined {
+  const logOf = (id: number): ReplicaLog | undefined => {
+    const state = states.states.get(id)
+    return live.includes(id) && typeof state === 'object' ? state : undefined
+  }
+  const bestOf = (ids: readonly number[]): number | undefined =>
+    mostComplete({ ...partition, replicas: partition.replicas.filter((id) => ids.includes(id)) }, states)
+  const candidates = possibleLeaders(partition)
+  const reported = candidates.filter((id) => logOf(id) !== undefined)
+  const best = bestOf(reported)
+  if (best === undefined) {
+    const silent = bestOf(lastKnownElrOf(partition).filter((id) => live.includes(id)))
+    return silent === undefined ? undefined : { leader: silent, isComplete: candidates.length === 1 }
+  }
+  const longer = live.filter((id) => continues(logOf(id), logOf(best)!))
+  return { leader: bestOf(longer) ?? best, isComplete: reported.length === candidates.length }
+}
+
+/** One leader wrote all records of an epoch, so of two logs that end in the same epoch one is a prefix of the other. */
+function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
+  if (log === undefined || log.endOffset <= shorter.endOffset || log.startOffset < shorter.startOffset) return false
+  return shorter.endOffset === 0 || (shorter.lastEpoch !== null && log.lastEpoch === shorter.lastEpoch)
+}
+
+/**
+ * The replica that an unclean election takes; undefined if no replica can lead. A replica whose broker has come back since the question
+ * counts as silent.
+ */
+export function mostComplete(
+  { replicas, addingReplicas = [] }: PartitionImage,
+  known: ReplicaStates,
+): number | undefined {
+  const stateOf = (id: number): ReplicaState => known.states.get(id) ?? 'silent'
+  const candidates = replicas.filter((id) => stateOf(id) !== 'failed')
+  const rankOf = ranking(candidates.map(stateOf))
+  // Between equal replicas one that the reassignment does not add, then the preferred one.
+  const inTurn = [
+    ...candidates.filter((id) => !addingReplicas.includes(id)),
+    ...candidates.filter((id) => addingReplicas.includes(id)),
+  ]
+  return inTurn.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]
+}
+
+/** For the operator, who sees by it what is lost. */
+export function describeReplicas({ states }: ReplicaStates, elected?: number): string {
+  return [...states]
+    .toSorted(([a], [b]) => a - b)
+    .map(([id, state]) => `broker ${id} ${id === elected ? '(elected) ' : ''}${describeState(state)}`)
+    .join('; ')
+}
+
+function describeState(state: ReplicaState): string {
+  if (state === 'silent') return 'did not answer'
+  if (state === 'failed') return 'cannot use its log'
+  const { startOffset, endOffset, lastEpoch } = state
+  if (endOffset <= startOffset)
+    return endOffset === 0 ? 'has no records' : `has no records, and ends at offset ${endOffset}`
+  const epoch = lastEpoch === null ? '' : `, the last in leader epoch ${lastEpoch}`
+  return `has offsets ${startOffset} to ${endOffset - 1}${epoch}`
+}
+
+/** Compared number by number: the first that differs decides. */
+type Rank = readonly [kind: number, epoch: number, endOffset: number, startOffset: number]
+
+function ranking(states: readonly ReplicaState[]): (state: ReplicaState) => Rank {
+  const logs = states.filter((state) => typeof state === 'object')
+  const deletedBelow = Math.max(0, ...logs.map(({ startOffset }) => startOffset))
+  const withRecords = logs.filter(({ endOffset }) => endOffset > deletedBelow)
+  const areEpochsKnown = withRecords.every(({ lastEpoch }) => lastEpoch !== null)
+  return (state) => {
+    if (typeof state === 'string') return [1, 0, 0, 0]
+    const { startOffset, endOffset, lastEpoch } = state
+    if (!withRecords.includes(state)) return [0, 0, endOffset, startOffset]
+    return [2, areEpochsKnown ? lastEpoch! : 0, endOffset, startOffset]
+  }
+}
+
+function compare(left: Rank, right: Rank): number {
+  return left[0] - right[0] || left[1] - right[1] || left[2] - right[2] || left[3] - right[3]
+}

@@ -1,0 +1,92 @@
+/** Creates, renews and removes delegation tokens (KIP-48). Pure; Kafka's checks, in its order, and its errors. */
+
+import { type ChangeSet, encodeToken, type MetadataImage, type TokenImage, tokenKey } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import type { AlterToken, CreateToken } from '../commands/controller-client.ts'
+import { cut, type Plan } from './plan.ts'
+
+/**
+ * Every user may create tokens, also without any other right, and the metadata store and all brokers keep them. So the names in a token, and
+ * the tokens that a user has created, are bounded. One reply may have all of them.
+ */
+export const NAMES_LENGTH_MAX = 4_096
+export const TOKENS_PER_USER_MAX = 10_000
+/** Of all tokens that a user has created. */
+export const RENEWERS_PER_USER_MAX = 50_000
+
+export interface TokenPlanning {
+  readonly config: BrokerConfig
+  readonly nowMs: number
+  readonly newId: () => string
+}
+
+export function planCreateToken(
+  image: MetadataImage,
+  { owner, requester, renewers, lifetimeMs }: CreateToken,
+  { config, nowMs, newId }: TokenPlanning,
+): Plan<TokenImage> | ProtocolError {
+  const namesLength = [owner, requester, ...renewers].reduce((sum, { length }) => sum + length, 0)
+  if (namesLength > NAMES_LENGTH_MAX) {
+    return new ProtocolError('INVALID_REQUEST', `The renewers have more than ${NAMES_LENGTH_MAX} characters`)
+  }
+  const tooMany = tooManyOf(image, requester, renewers.length)
+  if (tooMany !== null) return new ProtocolError('POLICY_VIOLATION', `${requester} has created ${tooMany} already`)
+  const longestMs = config.int('delegation.token.max.lifetime.ms')
+  const maxMs = later(nowMs, lifetimeMs > 0 ? Math.min(longestMs, lifetimeMs) : longestMs)
+  const expiryMs = Math.min(maxMs, later(nowMs, config.int('delegation.token.expiry.time.ms')))
+  const token = { id: newId(), owner, requester, renewers, issuedMs: nowMs, maxMs, expiryMs }
+  return { sets: [write(token)], success: token }
+}
+
+/** What the user has too much of for another token. Null if nothing. */
+function tooManyOf({ tokens }: MetadataImage, requester: string, newRenewers: number): string | null {
+  let [count, renewers] = [0, newRenewers]
+  for (const token of tokens.values()) {
+    if (token.requester !== requester) continue
+    count++
+    renewers += token.renewers.length
+  }
+  if (count >= TOKENS_PER_USER_MAX) return `${TOKENS_PER_USER_MAX} tokens`
+  return renewers > RENEWERS_PER_USER_MAX ? `tokens with ${RENEWERS_PER_USER_MAX} renewers` : null
+}
+
+export function planAlterToken(
+  image: MetadataImage,
+  { id, requester, action, periodMs }: AlterToken,
+  { config, nowMs }: TokenPlanning,
+): Plan<number> | ProtocolError {
+  const token = image.tokens.get(id)
+  if (token === undefined) return new ProtocolError('DELEGATION_TOKEN_NOT_FOUND')
+  const isExpired = hasExpired(token, nowMs)
+  if (action === 'renew' && isExpired) return new ProtocolError('DELEGATION_TOKEN_EXPIRED')
+  if (token.owner !== requester && !token.renewers.includes(requester)) {
+    return new ProtocolError('DELEGATION_TOKEN_OWNER_MISMATCH')
+  }
+  if (action === 'expire' && periodMs < 0) {
+    return { sets: [{ ifRevision: [], puts: [], deletes: [tokenKey(id)] }], success: nowMs }
+  }
+  if (isExpired) return new ProtocolError('DELEGATION_TOKEN_EXPIRED')
+  const longestMs = config.int('delegation.token.expiry.time.ms')
+  const renewedMs = periodMs > 0 ? Math.min(longestMs, periodMs) : longestMs
+  const expiryMs = Math.min(token.maxMs, later(nowMs, action === 'renew' ? renewedMs : periodMs))
+  return { sets: [write({ ...token, expiryMs })], success: expiryMs }
+}
+
+export function planRemoveExpiredTokens({ tokens }: MetadataImage, nowMs: number): readonly ChangeSet[] {
+  const expired = [...tokens.values()].filter((token) => hasExpired(token, nowMs))
+  return cut({ ifRevision: [], puts: [], deletes: expired.map(({ id }) => tokenKey(id)) })
+}
+
+function hasExpired({ maxMs, expiryMs }: TokenImage, nowMs: number): boolean {
+  return maxMs < nowMs || expiryMs < nowMs
+}
+
+function write(token: TokenImage): ChangeSet {
+  return { ifRevision: [], puts: [{ key: tokenKey(token.id), value: encodeToken(token) }], deletes: [] }
+}
+
+/** Settings may stand for "for ever". */
+function later(nowMs: number, byMs: number): number {
+  return Math.min(Number.MAX_SAFE_INTEGER, nowMs + byMs)
+}

@@ -1,0 +1,162 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import {
+  configDocumentKey,
+  decodePartitions,
+  encodeConfig,
+  type MetadataImage,
+  type PartitionImage,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { loadConfig } from '../../config.ts'
+import { clusterImage, written } from '../../testing/plan-image.ts'
+import type { CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
+import { type PlanningContext, planCreatePartitions, planCreateTopics } from './topic-plans.ts'
+
+const CONTEXT: PlanningContext = {
+  config: loadConfig({ overrides: {} }).config,
+  newTopicId: () => 'BBBBBBBBBBBBBBBBBBBBBQ',
+  random: () => 0,
+}
+
+/** Broker 1 of three has said that it is being stopped, and waits for its leaderships to go. */
+function whileOneStops(): MetadataImage {
+  const alive = [1, 2, 3].map((id) => [id, { incarnation: `i${id}`, stopping: id === 1, revision: 15 }] as const)
+  return { ...clusterImage([{ leader: 2, isr: [2, 3] }]), sessions: new Map(alive) }
+}
+
+function created(image: MetadataImage, command: Partial<CreateTopic>): readonly PartitionImage[] {
+  const whole = { name: 'new', partitionCount: -1, replicationFactor: -1, assignments: [], configs: [], ...command }
+  const [plan] = planCreateTopics(image, [whole], CONTEXT)
+  if (plan === undefined || plan instanceof ProtocolError) throw plan
+  return written(image, plan.sets).topicsByName.get('new')!.partitions
+}
+
+/** What topic `t`, which has one partition, gets. */
+function added(image: MetadataImage, command: Omit<CreatePartitions, 'name'>): readonly PartitionImage[] {
+  const [plan] = planCreatePartitions(image, [{ name: 't', ...command }], CONTEXT)
+  if (plan === undefined || plan instanceof ProtocolError) throw plan
+  return written(image, plan.sets).topicsByName.get('t')!.partitions.slice(1)
+}
+
+function assertNotLedByWhoStops(partitions: readonly PartitionImage[]): void {
+  for (const { leader, isr } of partitions) {
+    assert.ok(leader > 1, `led by ${leader}`)
+    assert.deepEqual(isr.toSorted(), [2, 3])
+  }
+}
+
+test('names that differ only in case are refused where the disk takes their directories for the same', () => {
+  const image = clusterImage([{}])
+  const commands = ['T', 'new', 'New'].map((name) => ({
+    name,
+    partitionCount: 1,
+    replicationFactor: 1,
+    assignments: [],
+    configs: [],
+  }))
+  const refused = (ignoresCase: boolean): string[] =>
+    planCreateTopics(image, commands, { ...CONTEXT, ignoresCase })
+      .filter((plan) => plan instanceof ProtocolError)
+      .map(({ message }) => message.match(/'.*existing topic \w+/)![0])
+  assert.deepEqual(refused(false), [])
+  assert.deepEqual(refused(true), ["'T' collides with existing topic t", "'New' collides with existing topic new"])
+})
+
+test('a topic that is made while a broker is being stopped is led by those that stay', () => {
+  const partitions = created(whileOneStops(), { partitionCount: 6, replicationFactor: 3 })
+  assertNotLedByWhoStops(partitions)
+  assert.deepEqual(partitions[0]!.replicas.toSorted(), [1, 2, 3], 'it has its replicas when it is back')
+  assertNotLedByWhoStops(created(whileOneStops(), { assignments: [{ index: 0, replicas: [1, 2, 3] }] }))
+})
+
+test('partitions that are added while a broker is being stopped are led by those that stay', () => {
+  assertNotLedByWhoStops(added(whileOneStops(), { count: 7, assignments: null }))
+})
+
+test('replicas that are all being stopped are no place for a new partition', () => {
+  const assignments = [{ index: 0, replicas: [1] }]
+  assert.throws(() => created(whileOneStops(), { assignments }), { error: 'INVALID_REPLICA_ASSIGNMENT' })
+})
+
+test('replicas that are away may lead a new partition later, unless records can be acknowledged without them', () => {
+  const assignments = [{ index: 0, replicas: [1, 2, 3] }]
+  const withMinimum = (value: string) => {
+    const [partition] = created(whileOneStops(), { assignments, configs: [{ name: 'min.insync.replicas', value }] })
+    return [partition!.isr, partition!.elr]
+  }
+  assert.deepEqual(withMinimum('2'), [[2, 3], undefined])
+  assert.deepEqual(withMinimum('3'), [[2, 3], [1]])
+})
+
+test('partitions that are added while the first one moves have as many replicas as it shall have', () => {
+  const moving = { replicas: [3, 4, 1, 2], isr: [1, 2], addingReplicas: [3, 4], removingReplicas: [1, 2] }
+  const image = clusterImage([moving], { brokers: [1, 2, 3, 4] })
+  const factors = added(image, { count: 4, assignments: null }).map(({ replicas }) => replicas.length)
+  assert.deepEqual(factors, [2, 2, 2])
+  assert.deepEqual(added(image, { count: 2, assignments: [[4, 1]] })[0]!.replicas, [4, 1])
+})
+
+test('topics of one partition spread over all brokers, also those that lead where one is lost', () => {
+  const image = clusterImage([{}], { brokers: [1, 2, 3, 4, 5] })
+  const random = seededRandom('topics of one partition')
+  const commands = Array.from({ length: 2000 }, (_, i) => {
+    return { name: `topic-${i}`, partitionCount: 1, replicationFactor: 3, assignments: [], configs: [] }
+  })
+  const counts = new Map<string, number>()
+  for (const plan of planCreateTopics(image, commands, { ...CONTEXT, random: (below) => random.below(below) })) {
+    assert.ok(!(plan instanceof ProtocolError))
+    const document = plan.sets[0]!.puts.find(({ key }) => key.startsWith('partitions/'))!
+    const [{ replicas }] = decodePartitions(document.key, document.value, 0) as [PartitionImage]
+    const pair = `${replicas[0]} then ${replicas[1]}`
+    counts.set(pair, (counts.get(pair) ?? 0) + 1)
+  }
+  assert.equal(counts.size, 20, 'every other broker leads next of some of those that a broker leads')
+  for (const [pair, count] of counts) assert.ok(count > 60 && count < 150, `${pair}: ${count} of 100`)
+})
+
+test('the new partitions of one request have a limit', () => {
+  const image = clusterImage([{}])
+  const grown = (...counts: readonly number[]) =>
+    planCreatePartitions(
+      image,
+      counts.map((count) => ({ name: 't', count, assignments: null })),
+      CONTEXT,
+    ).map((plan) => (plan instanceof ProtocolError ? plan.error : 'NONE'))
+  assert.deepEqual(grown(10_001), ['NONE'])
+  assert.deepEqual(grown(10_002), ['POLICY_VIOLATION'])
+  assert.deepEqual(grown(5_001, 5_002), ['POLICY_VIOLATION', 'POLICY_VIOLATION'])
+})
+
+/** The brokers with one log directory each, of which some are cordoned by the settings of their brokers or by their files. */
+function cordoned(options: { dynamic?: { [broker: number]: string }; inFile?: readonly number[] }): MetadataImage {
+  const { dynamic = {}, inFile = [] } = options
+  const image = clusterImage([{}])
+  const incarnations = inFile.map((id) => [id, { incarnation: `i${id}`, ranges: new Map(), cordoned: ['*'] }] as const)
+  const data = [1, 2, 3].map(
+    (id) => [id, { generation: 1, directories: new Map([['d', '/data']]), revision: 1 }] as const,
+  )
+  const puts = Object.entries(dynamic).map(([id, value]) => ({
+    key: configDocumentKey('broker', id),
+    value: encodeConfig(new Map([['cordoned.log.dirs', value]])),
+  }))
+  const changed = written(image, [{ ifRevision: [], puts, deletes: [] }])
+  return { ...changed, supports: new Map(incarnations), brokerData: new Map(data) }
+}
+
+test('a broker whose log directories are all cordoned gets no new replicas', () => {
+  const image = cordoned({ dynamic: { 1: '/data' }, inFile: [2] })
+  assert.deepEqual(
+    created(image, { partitionCount: 3, replicationFactor: 1 }).map(({ replicas }) => replicas),
+    [[3], [3], [3]],
+  )
+  assert.throws(() => created(image, { replicationFactor: 2 }), { error: 'INVALID_REPLICATION_FACTOR' })
+  assert.throws(() => created(image, { assignments: [{ index: 0, replicas: [3, 2] }] }), {
+    error: 'INVALID_REPLICA_ASSIGNMENT',
+  })
+  const none = cordoned({ dynamic: { 1: '*', 2: '/data', 3: '*' } })
+  assert.throws(() => created(none, {}), { error: 'INVALID_REPLICATION_FACTOR', message: /cordoned/ })
+  const openAgain = cordoned({ dynamic: { 2: '' }, inFile: [2] })
+  assert.equal(created(openAgain, { replicationFactor: 3 })[0]!.replicas.length, 3)
+})

@@ -1,0 +1,164 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { encodePartitions, NO_LEADER, type PartitionImage, partitionsKey } from '@ottla/metadata'
+import { equalLogs, type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
+import type { ControllerOptions } from './controller.ts'
+import { MetadataWriter } from './metadata-writer.ts'
+import { Reconciler } from './reconciler.ts'
+import type { ReplicaQuestion } from './replica-log-questions.ts'
+import { type KnownReplicas, placeKey } from './replica-logs.ts'
+
+type ReplicaLogs = ControllerOptions['replicaLogs']
+const PARTITIONS = [{ topic: 't', index: 0 }]
+
+/** Broker 3 alone had everything of the topic, and its data is lost. Brokers 1 and 2 are live, and 2 has more. */
+async function withoutLeader(replicaLogs: ReplicaLogs, configs: { [name: string]: string } = {}): Promise<OneBroker> {
+  const broker = await oneBroker({ others: [plaintext(2)], replicaLogs })
+  const assignments = [{ index: 0, replicas: [1, 2] }]
+  const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
+  const topic = { name: 't', partitionCount: -1, replicationFactor: -1, assignments, configs: entries }
+  await broker.client.createTopics([topic], { validateOnly: false })
+  await setPartition(broker, { isr: [], leader: NO_LEADER, leaderEpoch: 5 })
+  return broker
+}
+
+async function setPartition(broker: OneBroker, fields: Partial<PartitionImage>): Promise<void> {
+  const { id, partitions } = broker.image().topicsByName.get('t')!
+  const value = encodePartitions([{ ...partitions[0]!, ...fields }])
+  await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
+  await broker.timers.settle()
+}
+
+function answers(questions: readonly ReplicaQuestion[]): KnownReplicas {
+  return new Map(
+    questions.map(({ topicId, index, leaderEpoch, brokerIds }) => {
+      const states = new Map(brokerIds.map((id) => [id, { startOffset: 0, endOffset: 10 * id, lastEpoch: 4 }]))
+      return [placeKey(topicId, index), { leaderEpoch, states }]
+    }),
+  )
+}
+
+const answering: ReplicaLogs = {
+  ask: async function* (questions) {
+    yield answers(questions)
+  },
+}
+
+const leaderOf = (broker: OneBroker) => broker.image().topicsByName.get('t')!.partitions[0]!.leader
+const elect = (broker: OneBroker) => broker.client.electLeaders({ election: 'unclean', partitions: PARTITIONS })
+
+test('the replica that has the most leads when an operator asks, and other operations do not wait for the answers', async () => {
+  const asked = deferred<void>()
+  await using broker = await withoutLeader({
+    ask: async function* (questions) {
+      await asked.promise
+      yield answers(questions)
+    },
+  })
+  const electing = elect(broker)
+  await broker.client.allocateProducerIds()
+  assert.equal(leaderOf(broker), NO_LEADER)
+  asked.resolve()
+  const outcome = await electing
+  assert.ok(Array.isArray(outcome) && outcome[0]!.error === null)
+  assert.match(outcome[0]!.replicas!, /broker 1 has offsets 0 to 9.*broker 2 \(elected\) has offsets 0 to 19/)
+  assert.equal(leaderOf(broker), 2)
+})
+
+test('where unclean.leader.election.enable is set, the election comes by itself', async () => {
+  await using broker = await withoutLeader(answering, { 'unclean.leader.election.enable': 'true' })
+  assert.equal(leaderOf(broker), 2)
+})
+
+test('if the leader epoch has changed during the question, the replicas are asked again', async () => {
+  let rounds = 0
+  await using broker = await withoutLeader({
+    ask: async function* (questions) {
+      if (++rounds === 1) await setPartition(broker, { leaderEpoch: 7, partitionEpoch: 9 })
+      yield answers(questions)
+    },
+  })
+  await elect(broker)
+  assert.deepEqual([rounds, leaderOf(broker)], [2, 2])
+})
+
+test('a controller whose term ends during the question elects nobody', async () => {
+  let signal: AbortSignal | null = null
+  const replicaLogs: ReplicaLogs = {
+    ask: async function* (questions, options) {
+      signal = options.signal
+      await broker.controller[Symbol.asyncDispose]()
+      yield* equalLogs.ask(questions, options)
+    },
+  }
+  await using broker = await withoutLeader(replicaLogs)
+  await elect(broker)
+  assert.ok(signal!.aborted)
+  assert.equal(leaderOf(broker), NO_LEADER)
+})
+
+test('a partition that a request names twice is asked for once', async () => {
+  const asked: number[] = []
+  await using broker = await withoutLeader({
+    ask: async function* (questions) {
+      asked.push(questions.length)
+      yield answers(questions)
+    },
+  })
+  const outcome = await broker.client.electLeaders({ election: 'unclean', partitions: [...PARTITIONS, ...PARTITIONS] })
+  assert.deepEqual(asked, [1])
+  assert.ok(Array.isArray(outcome))
+  assert.deepEqual(
+    outcome.map(({ error }) => error),
+    [null, 'ELECTION_NOT_NEEDED'],
+  )
+})
+
+test('an election whose replicas do not answer holds up no later one', async () => {
+  const never = deferred<void>()
+  const replicaLogs: ReplicaLogs = {
+    ask: async function* (questions) {
+      if (questions[0]!.leaderEpoch === 5) await never.promise
+      yield answers(questions)
+    },
+  }
+  await using broker = await withoutLeader(replicaLogs, { 'unclean.leader.election.enable': 'true' })
+  assert.equal(leaderOf(broker), NO_LEADER)
+  await setPartition(broker, { leader: 1, isr: [1], leaderEpoch: 6, partitionEpoch: 9 })
+  await setPartition(broker, { leader: NO_LEADER, isr: [], leaderEpoch: 7, partitionEpoch: 10 })
+  assert.equal(leaderOf(broker), 2)
+  never.resolve()
+})
+
+test('an election that fails by an error ends the term, and is not tried again', async () => {
+  const ended = new AbortController()
+  const never = deferred<void>()
+  const waiting: ReplicaLogs = {
+    ask: async function* (questions) {
+      await never.promise
+      yield answers(questions)
+    },
+  }
+  await using broker = await withoutLeader(waiting, { 'unclean.leader.election.enable': 'true' })
+  const known = { ...broker, stopping: ended.signal }
+  const failures: unknown[] = []
+  const term = new Reconciler({
+    ...known,
+    clock: broker.timers,
+    logger: new MemoryLogger(),
+    epoch: 1,
+    ended: ended.signal,
+    writer: new MetadataWriter(known),
+    inTurn: (operation) => operation(),
+    electUncleanly: async () => assert.fail('broken'),
+    onFailure: (error) => failures.push(error),
+  })
+  const running = term.run()
+  await broker.timers.settle()
+  assert.equal(failures.length, 1)
+  ended.abort()
+  await running
+  never.resolve()
+})

@@ -1,0 +1,124 @@
+/**
+ * Elects leaders where no member of the ISR or the ELR is available: replicas in doubt after an unclean shutdown (unclean recovery),
+ * or any replica (unclean election). The live replicas are asked first what they have, because the one that has the most must lead.
+ * That takes time, so it happens between the controller's operations. If the controller dies meanwhile, the partition still has no
+ * leader, and the next controller asks again. Each partition is elected as soon as its own replicas have answered.
+ */
+import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
+import type { MetadataImage } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import type { BrokerConfig } from '../../config.ts'
+import { type ElectedPartition, type ElectLeaders, notController, type Outcome } from '../commands/controller-client.ts'
+import { isAnswered, planElectLeaders, type Recovery, uncleanQuestions } from './leader-election-plans.ts'
+import type { PartitionChangeCounters } from './partition-change-counters.ts'
+import type { Plan } from './plan.ts'
+import type { ReplicaLogQuestions, ReplicaQuestion } from './replica-log-questions.ts'
+import { placeKey } from './replica-logs.ts'
+
+export interface UncleanElectionOptions {
+  readonly recovery: Recovery
+  readonly counters: Pick<PartitionChangeCounters, 'uncleanElections' | 'uncleanRecoveries'>
+  readonly replicaLogs: Pick<ReplicaLogQuestions, 'ask'>
+  readonly image: () => MetadataImage
+  readonly config: () => BrokerConfig
+  readonly clock: Clock
+  readonly logger: Logger
+  /** The end of the controller's term, or of the broker. */
+  readonly ended: AbortSignal
+  /** Carries out a plan in the turn of an operation. */
+  readonly operate: <Success>(plan: (image: MetadataImage) => Plan<Success>) => Promise<Outcome<Success>>
+}
+
+/** The number of partitions that one line of the log names. */
+const NAMED_MAX = 10
+
+/**
+ * After a session timeout the election does not wait for replicas that are silent: by then a dead broker has lost its session, and
+ * another one may be silent for long. A `complete` recovery risks nothing by failing and is retried, so it waits for one attempt only.
+ */
+export async function electUncleanly(
+  partitions: ElectLeaders['partitions'],
+  options: UncleanElectionOptions,
+): Promise<Outcome<ElectedPartition[]>> {
+  const { replicaLogs, image, config, clock, recovery, ended, operate } = options
+  const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
+  const elected = new Map<string, ElectedPartition>()
+  const left = () => uncleanQuestions(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
+  // The timeout has passed in one leader epoch only, so `election-scheduler.ts` decides about another round.
+  const again = recovery === 'timeout' ? () => [] : left
+  for (let questions = left(); questions.length > 0 && !ended.aborted; questions = again()) {
+    for await (const known of replicaLogs.ask(questions, { deadlineMs, signal: ended })) {
+      if (ended.aborted) break
+      const answered = questions.filter(({ topicId, index }) => known.has(placeKey(topicId, index)))
+      const isLate = recovery === 'unclean' && clock.monotonicMs() >= deadlineMs
+      const outcomes = await operate((newest) => {
+        const asked = isLate ? answered : stillAnswered(answered, uncleanQuestions(newest, answered, config()))
+        return planElectLeaders(
+          newest,
+          { election: 'unclean', partitions: asked },
+          { config: config(), known, recovery },
+        )
+      })
+      if (outcomes instanceof ProtocolError) return outcomes
+      report(outcomes, options)
+      for (const outcome of outcomes) elected.set(nameOf(outcome), outcome)
+      // The others are asked again at once, with the replicas that have come back.
+      if (outcomes.length < answered.length) break
+    }
+  }
+  if (ended.aborted) return notController()
+  return await withOthers(partitions, elected, options)
+}
+
+/** Without the partitions whose answers are outdated. */
+function stillAnswered(answered: readonly ReplicaQuestion[], now: readonly ReplicaQuestion[]): ReplicaQuestion[] {
+  const newest = new Map(now.map((question) => [nameOf(question), question]))
+  return answered.filter((question) => {
+    const asked = newest.get(nameOf(question))
+    return asked === undefined || isAnswered(asked, question)
+  })
+}
+
+/** Adds the outcomes of the partitions that need no unclean election, in the order of the request. */
+async function withOthers(
+  partitions: ElectLeaders['partitions'],
+  elected: Map<string, ElectedPartition>,
+  { config, operate }: UncleanElectionOptions,
+): Promise<Outcome<ElectedPartition[]>> {
+  const outcomes = await operate((newest) => {
+    return planElectLeaders(newest, { election: 'unclean', partitions }, { config: config() })
+  })
+  if (outcomes instanceof ProtocolError) return outcomes
+  const all = outcomes.map((outcome) => {
+    const name = nameOf(outcome)
+    const earlier = elected.get(name)
+    elected.delete(name)
+    return earlier ?? outcome
+  })
+  return [...all, ...elected.values()]
+}
+
+function nameOf({ topic, index }: { readonly topic: string; readonly index: number }): string {
+  return `${index}/${topic}`
+}
+
+const RISKS = {
+  timeout:
+    'Elected leaders that had an unclean shutdown after unclean.recovery.timeout.ms, without the logs of all candidates: they may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
+  unclean:
+    'Elected leaders that may lack acknowledged records, as no in-sync replica was left: compare what each replica had',
+} as const
+
+function report(outcomes: readonly ElectedPartition[], { recovery, counters, logger }: UncleanElectionOptions): void {
+  const elected = outcomes.filter(({ error }) => error === null)
+  const risky = elected.filter(({ replicas }) => replicas !== undefined)
+  const complete = elected.length - risky.length
+  counters.uncleanRecoveries.complete.add(complete)
+  if (complete > 0) logger.info('Elected leaders after comparing the logs of all candidates', { partitions: complete })
+  if (recovery === 'complete' || risky.length === 0) return
+  counters.uncleanElections.add(risky.length)
+  if (recovery === 'timeout') counters.uncleanRecoveries.timeout.add(risky.length)
+  const named = risky.slice(0, NAMED_MAX).map(({ topic, index, replicas }) => `${topic}-${index}: ${replicas}`)
+  logger.warn(RISKS[recovery], { partitions: risky.length, replicas: named.join('; ') })
+}

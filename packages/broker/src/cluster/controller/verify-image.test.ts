@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type PartitionImage, verifyImage, verifySuccession } from '@ottla/metadata'
+import { clusterImage } from '../../testing/plan-image.ts'
+
+const partition = (fields: Partial<PartitionImage>) => clusterImage([{ replicas: [1, 2, 3], isr: [1, 2], ...fields }])
+
+test('an image is sound only if its replicas, leaders and sets agree', () => {
+  verifyImage(partition({}))
+  verifyImage(partition({ isr: [], leader: -1, elr: [2], lastKnownElr: [1] }))
+  const unsound: Partial<PartitionImage>[] = [
+    { replicas: [1, 2, 2] },
+    { isr: [1, 4] },
+    { leader: 3 },
+    { elr: [2] },
+    { elr: [4] },
+    { addingReplicas: [4] },
+    { lastKnownElr: [1] },
+  ]
+  for (const fields of unsound) assert.throws(() => verifyImage(partition(fields)), { name: 'AssertionError' })
+})
+
+test('the epochs of a partition rise from image to image', () => {
+  const before = partition({ leaderEpoch: 4, partitionEpoch: 7 })
+  verifySuccession(before, partition({ leaderEpoch: 4, partitionEpoch: 8 }))
+  for (const fields of [
+    { leaderEpoch: 3, partitionEpoch: 8 },
+    { leaderEpoch: 4, partitionEpoch: 6 },
+  ]) {
+    assert.throws(() => verifySuccession(before, partition(fields)), { name: 'AssertionError' })
+  }
+})

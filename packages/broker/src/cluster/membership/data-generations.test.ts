@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { encodeBroker } from '@ottla/metadata'
+import { type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { DataGenerations } from './data-generations.ts'
+
+const MINUTE_MS = 60_000
+
+/** Broker 1 with two log directories, of which the second may refuse. */
+async function world(others = [plaintext(2)]) {
+  const one = await oneBroker({ others })
+  const noted = { x: 0, y: 0 }
+  const state = { isFull: false }
+  const directory = (id: 'x' | 'y') => ({
+    id,
+    path: `/${id}`,
+    noteGeneration: async (generation: number) => {
+      assert.ok(generation >= noted[id])
+      if (id === 'y' && state.isFull) throw new DiskError('full', 'ENOSPC')
+      noted[id] = generation
+    },
+  })
+  const { store, watcher, timers } = one
+  const known = { brokerId: 1, brokerEpoch: one.image().brokers.get(1)!.epoch }
+  const directories = [directory('x'), directory('y')]
+  const missing = () => new Map<string, string>()
+  const generations = new DataGenerations({
+    ...known,
+    store,
+    watcher,
+    timers,
+    logger: new MemoryLogger(),
+    directories,
+    missing,
+  })
+  return { one, noted, state, generations, told: () => toldBy(one) }
+}
+
+function toldBy(one: OneBroker): number | undefined {
+  return one.image().brokerData.get(1)?.generation
+}
+
+test('the generation of the data rises at the start and each minute: first in all directories, then in the store', async () => {
+  const { one, noted, state, generations, told } = await world()
+  await using _ = one
+  await generations.begin()
+  const first = told()!
+  assert.deepEqual(noted, { x: first, y: first })
+  assert.deepEqual(
+    [...one.image().brokerData.get(1)!.directories.entries()],
+    [
+      ['x', '/x'],
+      ['y', '/y'],
+    ],
+  )
+  await one.timers.run(MINUTE_MS)
+  assert.ok(told()! > first)
+  state.isFull = true
+  const second = told()!
+  await one.timers.run(MINUTE_MS)
+  assert.deepEqual([told(), noted.y], [second, second], 'the store does not know more than each directory')
+  state.isFull = false
+  await one.timers.run(MINUTE_MS)
+  assert.deepEqual([told()! > second, noted.x, noted.y], [true, told(), told()])
+  await generations[Symbol.asyncDispose]()
+})
+
+test('a start goes on only when the store has the generation, also if answers are lost', async () => {
+  const { one, generations, told } = await world()
+  await using _ = one
+  one.faults.nextCommit = 'unknown, lost'
+  const begun = generations.begin()
+  await one.timers.run(1000)
+  await begun
+  assert.notEqual(told(), undefined)
+  await generations[Symbol.asyncDispose]()
+})
+
+test('a process whose place another one has taken tells nothing more', async () => {
+  const { one, generations, told } = await world()
+  await using _ = one
+  await generations.begin()
+  const before = told()
+  const value = encodeBroker({ ...one.image().brokers.get(1)!, epoch: null })
+  await one.store.commit({ ifRevision: [], puts: [{ key: 'brokers/1', value }], deletes: [] })
+  await one.timers.run(MINUTE_MS)
+  assert.equal(told(), before)
+  await generations[Symbol.asyncDispose]()
+})

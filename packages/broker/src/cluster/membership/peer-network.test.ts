@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { type Connection, MemoryNetwork, NetworkError } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
+import { emptyImage, type SecurityProtocol } from '@ottla/metadata'
+import { errorCode } from '@ottla/protocol'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
+import type { BrokerLogin } from '../../config.ts'
+import { clusterImage } from '../../testing/plan-image.ts'
+import { LOGIN_AGAIN_MS, PeerNetwork } from './peer-network.ts'
+
+const LOGIN: BrokerLogin = { mechanism: 'PLAIN', username: 'peer', password: 'secret' }
+const TIMEOUT_MS = 1_000
+
+/** Broker 1 connects to broker 2, which listens with SASL or has an authorizer. `gone` had the same address before. */
+function world(
+  securityProtocol: SecurityProtocol,
+  login: BrokerLogin | { problem: string } = LOGIN,
+  { gone = [] }: { gone?: readonly number[] } = {},
+) {
+  const logger = new MemoryLogger()
+  const time = new FakeTime()
+  const network = new MemoryNetwork({ timers: time })
+  const { brokers } = clusterImage([])
+  const second = brokers.get(2)!
+  const address = { host: second.listeners[0]!.host, port: second.listeners[0]!.port }
+  const peer = { ...second, listeners: [{ ...second.listeners[0]!, securityProtocol }] }
+  const registered = [
+    ...gone.map((id) => [id, { ...second, id, epoch: second.epoch - 1 }] as const),
+    ...brokers,
+    [2, peer] as const,
+  ]
+  const peers = new PeerNetwork({
+    network: network.join('host-1'),
+    clock: time,
+    timers: time,
+    logger,
+    random: seededRandom(1),
+    image: () => ({
+      ...emptyImage,
+      brokers: new Map(registered),
+      supports: new Map([[2, { incarnation: peer.incarnation, ranges: new Map(), controlsAccess: true }]]),
+    }),
+    brokerId: () => 1,
+    tls: () => null,
+    login: () => login,
+  })
+  const abort = new AbortController()
+  const connecting = (): Promise<Connection> =>
+    peers.connect({ ...address, timeoutMs: TIMEOUT_MS, signal: abort.signal })
+  return { time, network, address, abort, connecting, logger, host: network.join(address.host) }
+}
+
+function refused(why: RegExp): (error: unknown) => boolean {
+  return (error) => error instanceof NetworkError && why.test(error.message) && !error.message.includes('secret')
+}
+
+for (const gone of [[], [7]]) {
+  const before = gone.length === 0 ? '' : ', also at the address of a broker that is gone and had no login'
+  test(`a broker logs in, and then proves that it is one${before}`, async () => {
+    const w = world('SASL_PLAINTEXT', LOGIN, { gone })
+    const peer = await FakeBroker.start(w.host, w.address.port)
+    peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
+    peer.on(SaslAuthenticate, () => ({ errorCode: 0, errorMessage: null, authBytes: Buffer.alloc(0) }))
+    peer.on(Envelope, () => ({ errorCode: 0, responseData: null }))
+    const connecting = w.connecting()
+    await w.time.settle()
+    await connecting
+    assert.deepEqual(
+      peer.asked.map(({ name }) => name),
+      ['SaslHandshake', 'SaslAuthenticate', 'Envelope'],
+    )
+  })
+}
+
+test('a refused login is told once, and tried again a second later', async () => {
+  const w = world('SASL_PLAINTEXT')
+  const peer = await FakeBroker.start(w.host, w.address.port)
+  peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
+  const [refusal, authBytes] = [errorCode('SASL_AUTHENTICATION_FAILED'), Buffer.alloc(0)]
+  const answer = { errorCode: refusal, errorMessage: 'wrong', authBytes }
+  peer.on(SaslAuthenticate, () => answer)
+  peer.on(Envelope, () => ({ errorCode: 0, responseData: null }))
+  for (const logins of [1, 1, 2, 2]) {
+    const connecting = assert.rejects(w.connecting(), refused(/login of "peer" has failed: wrong/))
+    await w.time.settle()
+    await connecting
+    assert.deepEqual([peer.count(SaslAuthenticate), w.network.openEnds], [logins, 0])
+    await w.time.run(LOGIN_AGAIN_MS / 2)
+  }
+  assert.equal(w.logger.lines.length, 1)
+  answer.errorCode = 0
+  const connecting = w.connecting()
+  await w.time.settle()
+  await connecting
+})
+
+test('a broker without a user for a listener with a login says so, and leaves no connection behind', async () => {
+  const w = world('SASL_PLAINTEXT', { problem: 'no user' })
+  await FakeBroker.start(w.host, w.address.port)
+  const connecting = assert.rejects(w.connecting(), refused(/wants a login from brokers.*no user/))
+  await w.time.settle()
+  await connecting
+  assert.equal(w.network.openEnds, 0)
+})
+
+/** What a peer does with a new connection, and what this broker then says of it. */
+const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] = [
+  ['says nothing', () => {}, /no answer/],
+  ['sends half an answer', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /no answer/],
+  ['sends too much', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too long/],
+  ['sends what is no length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too long/],
+  ['leaves', (peer) => peer.destroy(), /closed the connection/],
+]
+
+for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
+  for (const [what, act, told] of SLOW) {
+    test(`a peer with ${protocol} that ${what} keeps this broker for its time limit at most`, async () => {
+      const w = world(protocol)
+      const accept = (peer: Connection): void => {
+        peer.handlers = { onData: () => act(peer), onClose: () => {} }
+      }
+      await w.host.listen({ host: '', port: w.address.port, accept })
+      const connecting = assert.rejects(w.connecting(), refused(told))
+      await w.time.run(TIMEOUT_MS)
+      await connecting
+      assert.deepEqual([w.network.openEnds, w.time.pendingTimers], [0, 0])
+    })
+  }
+}
+
+test('a connection that is not needed any more ends during the login', async () => {
+  const w = world('SASL_PLAINTEXT')
+  const accept = (peer: Connection): void => {
+    peer.handlers = { onData: () => {}, onClose: () => {} }
+  }
+  await w.host.listen({ host: '', port: w.address.port, accept })
+  const connecting = assert.rejects(w.connecting(), refused(/not needed any more/))
+  await w.time.settle()
+  w.abort.abort()
+  await connecting
+  await w.time.settle()
+  assert.equal(w.network.openEnds, 0)
+})

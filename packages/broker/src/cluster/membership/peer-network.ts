@@ -1,0 +1,263 @@
+/**
+ * The network as a broker uses it towards other brokers. A connection uses TLS and a login with SASL if the other broker has
+ * registered its listener with them.
+ *
+ * A broker that controls access treats each connection as that of a client, until the other side has shown that it is a broker
+ * of the cluster (`commands/introduction.ts`). So each new connection to such a broker begins with this proof. A listener without
+ * SASL of a broker that does not control access gets none, because earlier versions would not understand it.
+ */
+
+import { type Deferred, deferred, type Random } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import {
+  type Connection,
+  type ConnectOptions,
+  type Listening,
+  type ListenOptions,
+  type Network,
+  NetworkError,
+} from '@ottla/base/network'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import type { ClientTls } from '@ottla/base/tls'
+import { type BrokerListener, type BrokerRegistration, controlsAccess, type MetadataImage } from '@ottla/metadata'
+import {
+  type AnyApi,
+  decodeResponse,
+  encodeRequest,
+  errorName,
+  type RequestInputOf,
+  type ResponseOf,
+} from '@ottla/protocol'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
+import { ScramClient, ScramError } from '@ottla/protocol/sasl'
+import type { BrokerLogin } from '../../config.ts'
+import { introduction } from '../commands/introduction.ts'
+
+/** After a refused login, in ms. */
+export const LOGIN_AGAIN_MS = 1_000
+
+const NONCE_BYTES = 18
+
+const SIZE_BYTES = 4
+/** Replies have a few short texts. */
+const OPENING_REPLY_BYTES_MAX = 4096
+
+export interface PeerNetworkOptions {
+  readonly network: Network
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly random: Random
+  readonly logger: Pick<Logger, 'error'>
+  readonly image: () => MetadataImage
+  readonly brokerId: () => number
+  /** The certificates of this broker towards a listener of another one. Null if it has none. */
+  readonly tls: (listener: string) => ClientTls | null
+  /** The user of this broker on a listener with SASL of another one. */
+  readonly login: (listener: string) => BrokerLogin | { readonly problem: string }
+}
+
+interface Peer {
+  readonly broker: BrokerRegistration
+  readonly listener: BrokerListener
+}
+
+export class PeerNetwork implements Network {
+  readonly #options: PeerNetworkOptions
+  /** By the id of the broker that has refused the last login. */
+  readonly #refused = new Map<number, { readonly error: LoginRefused; readonly atMs: number }>()
+
+  constructor(options: PeerNetworkOptions) {
+    this.#options = options
+  }
+
+  listen(options: ListenOptions): Promise<Listening> {
+    return this.#options.network.listen(options)
+  }
+
+  /** Also rejects with NetworkError if the other broker does not accept this one. */
+  async connect(options: ConnectOptions): Promise<Connection> {
+    const peer = this.#peerAt(options)
+    if (peer === null) return await this.#options.network.connect(options)
+    const login = this.#loginFor(peer)
+    const connection = await this.#options.network.connect({ ...options, ...this.#tlsFor(peer) })
+    const proof = this.#proofFor(peer)
+    if (login === null && proof === null) return connection
+    const { timers, brokerId } = this.#options
+    try {
+      using requests = new OpeningRequests(connection, { ...options, timers, clientId: `broker-${brokerId()}` })
+      if (login !== null) await this.#logIn(requests, peer, login)
+      if (proof !== null) await introduce(requests, proof)
+      return connection
+    } catch (error) {
+      connection.destroy()
+      throw error
+    }
+  }
+
+  /** A broker that is gone may still be registered with the address: the broker that registered last listens there. */
+  #peerAt({ host, port }: ConnectOptions): Peer | null {
+    let peer: Peer | null = null
+    for (const broker of this.#options.image().brokers.values()) {
+      const listener = broker.listeners.find((one) => one.host === host && one.port === port)
+      if (listener !== undefined && (peer === null || broker.epoch > peer.broker.epoch)) peer = { broker, listener }
+    }
+    return peer
+  }
+
+  #tlsFor(peer: Peer): Pick<ConnectOptions, 'tls'> {
+    if (!peer.listener.securityProtocol.endsWith('SSL')) return {}
+    const tls = this.#options.tls(peer.listener.name)
+    if (tls !== null) return { tls }
+    const why = `Broker ${peer.broker.id} listens with TLS for brokers, and this broker has no certificate for that`
+    throw new NetworkError(`${why}: see inter.broker.listener.name`, 'EACCES')
+  }
+
+  #loginFor({ broker: { id }, listener: { name, securityProtocol } }: Peer): BrokerLogin | null {
+    if (!securityProtocol.startsWith('SASL')) return null
+    const refused = this.#refused.get(id)
+    if (refused !== undefined && this.#options.clock.monotonicMs() < refused.atMs + LOGIN_AGAIN_MS) throw refused.error
+    const login = this.#options.login(name)
+    if (!('problem' in login)) return login
+    throw new NetworkError(
+      `Broker ${id} wants a login from brokers, and this broker has none: ${login.problem}`,
+      'EACCES',
+    )
+  }
+
+  /** Parts of this broker try again at once, and the other one would log each refusal. */
+  async #logIn(requests: OpeningRequests, { broker: { id } }: Peer, login: BrokerLogin): Promise<void> {
+    const { clock, random, logger } = this.#options
+    try {
+      await logIn(requests, login, random)
+      this.#refused.delete(id)
+    } catch (error) {
+      if (!(error instanceof LoginRefused)) throw error
+      if (!this.#refused.has(id)) logger.error(error.message, { brokerId: id })
+      this.#refused.set(id, { error, atMs: clock.monotonicMs() })
+      throw error
+    }
+  }
+
+  #proofFor({ broker: { id }, listener }: Peer): Buffer | null {
+    const image = this.#options.image()
+    // Every version that has listeners with SASL understands the proof.
+    if (!controlsAccess(image, id) && !listener.securityProtocol.startsWith('SASL')) return null
+    return introduction(image, { from: this.#options.brokerId(), to: id })
+  }
+}
+
+async function introduce(requests: OpeningRequests, proof: Buffer): Promise<void> {
+  const nothing = Buffer.alloc(0)
+  const request = { requestData: nothing, requestPrincipal: proof, clientHostAddress: nothing }
+  const { errorCode } = await requests.ask(Envelope, 0, request)
+  if (errorCode !== 0) throw requests.refusal(errorName(errorCode))
+}
+
+/** The other broker does not accept the user, so another attempt fails in the same way until somebody changes that. */
+class LoginRefused extends NetworkError {}
+
+/**
+ * Logs in on a SASL listener of another broker.
+ * Rejects with LoginRefused, or with NetworkError if there is no answer.
+ */
+async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Random): Promise<void> {
+  const { mechanism, username, password } = login
+  const refused = (why: string): LoginRefused => {
+    const { message, code } = requests.refusal(why)
+    return new LoginRefused(message, code)
+  }
+  const { errorCode, mechanisms } = await requests.ask(SaslHandshake, 1, { mechanism })
+  if (errorCode !== 0) {
+    const accepted = mechanisms.length === 0 ? errorName(errorCode) : `it accepts ${mechanisms.join(', ')}`
+    throw refused(`it has no login with ${mechanism}, ${accepted}`)
+  }
+  const ask = async (text: string): Promise<string> => {
+    const answer = await requests.ask(SaslAuthenticate, 1, { authBytes: Buffer.from(text) })
+    if (answer.errorCode === 0) return answer.authBytes.toString()
+    throw refused(`the login of "${username}" has failed: ${answer.errorMessage ?? errorName(answer.errorCode)}`)
+  }
+  if (mechanism === 'PLAIN') {
+    await ask(`\0${username}\0${password}`)
+    return
+  }
+  const scram = new ScramClient(mechanism, {
+    username,
+    password,
+    nonce: random.bytes(NONCE_BYTES).toString('base64url'),
+  })
+  try {
+    scram.verify(await ask(scram.final(await ask(scram.first()))))
+  } catch (error) {
+    if (!(error instanceof ScramError)) throw error
+    throw refused(error.message)
+  }
+}
+
+interface OpeningRequestsOptions extends Pick<ConnectOptions, 'host' | 'port' | 'timeoutMs' | 'signal'> {
+  readonly clientId: string
+  readonly timers: Timers
+}
+
+/**
+ * The requests with which a broker begins a connection to another one, before the part that wanted the connection gets it. One
+ * at a time, with one time limit for all. They need no agreement on versions: their caller knows what the other broker serves.
+ */
+class OpeningRequests implements Disposable {
+  readonly #connection: Connection
+  readonly #options: OpeningRequestsOptions
+  readonly #timer: Timer
+  readonly #abort = (): void => this.#fail('the connection is not needed any more')
+  #received = Buffer.alloc(0)
+  #reply: Deferred<Buffer> | null = null
+  #failure: NetworkError | null = null
+
+  constructor(connection: Connection, options: OpeningRequestsOptions) {
+    this.#connection = connection
+    this.#options = options
+    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('no answer'))
+    options.signal?.addEventListener('abort', this.#abort, { once: true })
+    connection.handlers = {
+      onData: (bytes) => this.#take(bytes),
+      onClose: () => this.#fail('it closed the connection'),
+    }
+  }
+
+  /** The error for the caller of `connect`. */
+  refusal(reason: string): NetworkError {
+    const { host, port } = this.#options
+    return new NetworkError(`Broker ${host}:${port} did not accept this broker: ${reason}`, 'EACCES')
+  }
+
+  /** Rejects with NetworkError. */
+  async ask<A extends AnyApi>(api: A, version: number, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
+    if (this.#failure !== null) throw this.#failure
+    this.#reply = deferred()
+    const header = { correlationId: 0, clientId: this.#options.clientId }
+    this.#connection.write(encodeRequest(api, version, header, request))
+    return decodeResponse(api, version, await this.#reply.promise)
+  }
+
+  /** The connection stays open, and its new owner sets the handlers. */
+  [Symbol.dispose](): void {
+    this.#timer.cancel()
+    this.#options.signal?.removeEventListener('abort', this.#abort)
+  }
+
+  #take(bytes: Buffer): void {
+    this.#received = Buffer.concat([this.#received, bytes])
+    if (this.#received.length < SIZE_BYTES) return
+    const end = SIZE_BYTES + this.#received.readUInt32BE(0)
+    if (end > OPENING_REPLY_BYTES_MAX || this.#received.length > OPENING_REPLY_BYTES_MAX)
+      return this.#fail('its answer is too long')
+    if (this.#received.length < end) return
+    this.#reply?.resolve(this.#received.subarray(SIZE_BYTES, end))
+    this.#received = Buffer.alloc(0)
+  }
+
+  #fail(reason: string): void {
+    this.#failure ??= this.refusal(reason)
+    this.#reply?.reject(this.#failure)
+  }
+}

@@ -1,0 +1,224 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import {
+  brokerKey,
+  type CommitOutcome,
+  type CommitRequest,
+  encodeBroker,
+  type Lease,
+  type Snapshot,
+  STORE_AWAY_PAUSE_MS,
+  StoreUnavailable,
+  sessionKey,
+} from '@ottla/metadata'
+import { MemoryStore } from '@ottla/metadata/memory'
+import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { LeasedSession } from './broker-session.ts'
+import { Registration } from './registration.ts'
+
+const AWAY_MS = 20_000
+/** In the order that `oneBroker` takes them. */
+const [CONTROLLER_LEASE, BROKER_LEASE, NEXT_LEASE] = [1, 2, 3]
+
+/** What a store is while nobody answers: commits are unknown, reads and leases unavailable. */
+class AwayStore extends MemoryStore {
+  isAway = false
+  asked = 0
+
+  override read(prefix: string, options?: { signal?: AbortSignal }): Promise<Snapshot> {
+    return this.#whenHere(() => super.read(prefix, options))
+  }
+
+  override lease(ttlMs: number): Promise<Lease> {
+    return this.#whenHere(() => super.lease(ttlMs))
+  }
+
+  override commit(request: CommitRequest): Promise<CommitOutcome> {
+    return this.isAway ? Promise.resolve({ type: 'unknown' }) : super.commit(request)
+  }
+
+  async #whenHere<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+    this.asked += 1
+    if (this.isAway) throw new StoreUnavailable('etcd at http://nowhere:2379 does not answer')
+    return ask()
+  }
+}
+
+test('a broker keeps running while the store is away, and has a session again once the store is back', async () => {
+  const store = new AwayStore()
+  await using broker = await oneBroker({ store })
+  const [registration] = broker.registrations
+  assert.equal(registration!.session.isLive, true)
+  store.isAway = true
+  store.asked = 0
+  store.loseLease(CONTROLLER_LEASE)
+  store.loseLease(BROKER_LEASE)
+  await broker.timers.run(AWAY_MS)
+  assert.deepEqual([registration!.session.isLive, broker.controller.isActive], [false, false])
+  const parts = 3
+  assert.ok(store.asked <= (parts * AWAY_MS) / STORE_AWAY_PAUSE_MS + parts, `${store.asked} questions`)
+  store.isAway = false
+  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  assert.deepEqual([registration!.session.isLive, broker.controller.isActive], [true, true])
+  assert.equal(broker.image().brokers.get(1)?.fenced, false)
+})
+
+test('an expired session sends clients away once other leaders may have been elected, until there is a new session', async () => {
+  const store = new AwayStore()
+  await using broker = await oneBroker({ store })
+  const [registration] = broker.registrations
+  const state = () => [registration!.session.isLive, registration!.session.isExpired, broker.expiries.count]
+  const { sessions } = broker
+  store.isAway = true
+  store.loseLease(BROKER_LEASE)
+  await broker.timers.run(1_400)
+  assert.deepEqual(state(), [false, false, 0])
+  await broker.timers.run(600)
+  assert.deepEqual(state(), [false, true, 1])
+  await broker.timers.run(1000)
+  assert.deepEqual(state(), [false, true, 3], 'told again: who follows others finds out later')
+  store.isAway = false
+  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  const toldTimes = broker.expiries.count
+  assert.deepEqual(state(), [true, false, toldTimes])
+  assert.equal(sessions.count, 2, 'what waited for a session goes on')
+  store.loseLease(NEXT_LEASE)
+  await broker.timers.run(AWAY_MS)
+  assert.deepEqual(state(), [true, false, toldTimes], 'one that is back at once was never gone')
+  assert.equal(sessions.count, 3)
+})
+
+test('a controller stays in its term while the store is away, and fences dead brokers once the store is back', async () => {
+  const store = new AwayStore()
+  await using broker = await oneBroker({ store })
+  const epoch = broker.image().controllerEpoch
+  store.isAway = true
+  store.loseLease(BROKER_LEASE)
+  await broker.timers.run(1000)
+  assert.equal(broker.image().brokers.get(1)?.fenced, false)
+  await broker.registrations[0]![Symbol.asyncDispose]()
+  store.isAway = false
+  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  assert.equal(broker.image().brokers.get(1)?.fenced, true)
+  assert.equal(broker.image().controllerEpoch, epoch)
+})
+
+test('a session key whose commit has an unknown outcome is written again', async () => {
+  await using broker = await oneBroker()
+  broker.faults.nextCommit = 'unknown, lost'
+  broker.store.loseLease(BROKER_LEASE)
+  await broker.timers.run(1000)
+  assert.equal(broker.registrations[0]!.session.isLive, true)
+  assert.ok(broker.image().sessions.has(1))
+  assert.equal(broker.image().brokers.get(1)?.fenced, false)
+})
+
+test('two brokers of one address are refused, unless the other has just died', async () => {
+  await using broker = await oneBroker()
+  const { store, watcher, timers, brokerId } = broker
+  const taken = plaintext(brokerId).listeners
+  const options = {
+    store,
+    watcher,
+    clock: timers,
+    timers,
+    logger: new MemoryLogger(),
+    sessionMs: 9000,
+    newClusterId: () => 'x',
+    interBrokerListener: 'PLAINTEXT',
+    session: new LeasedSession({ clock: timers, timers, onExpired: () => {} }),
+    onSession: () => {},
+    onFailure: () => {},
+    broker: { ...plaintext(2), listeners: taken },
+  }
+  const refused = assert.rejects(Registration.register(options), /as host-1:9092: broker 1 is/)
+  await timers.run(18_000)
+  await refused
+  assert.equal(broker.image().brokers.has(2), false)
+  const waiting = Registration.register(options)
+  await timers.run(1000)
+  await broker.registrations[0]![Symbol.asyncDispose]()
+  await timers.run(1000)
+  assert.ok((await waiting).session.epoch > 0)
+})
+
+test('a process that may be a copy of a live broker does not end its session, and is refused', async () => {
+  const at = (host: string) => ({ ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, host }] })
+  const rows = [
+    [at('host-2'), { ...at('host-2'), directories: ['another disk'] }],
+    [at('host-2'), at('host-3')],
+    [at('localhost'), at('localhost')],
+  ] as const
+  for (const [first, second] of rows) {
+    await using broker = await oneBroker({ others: [first] })
+    const { store, watcher, timers } = broker
+    const registering = Registration.register({
+      store,
+      watcher,
+      clock: timers,
+      timers,
+      logger: new MemoryLogger(),
+      sessionMs: 9000,
+      newClusterId: () => 'x',
+      interBrokerListener: 'PLAINTEXT',
+      session: new LeasedSession({ clock: timers, timers, onExpired: () => {} }),
+      onSession: () => {},
+      onFailure: () => {},
+      broker: { ...second, incarnation: 'copy' },
+    })
+    const refused = assert.rejects(registering, /another process is/)
+    await timers.run(18_000)
+    await refused
+    assert.equal(broker.image().sessions.get(2)?.incarnation, first.incarnation)
+  }
+})
+
+test('a broker whose registration was removed or replaced reports it, and renews its session no more', async () => {
+  for (const [successor, message] of [
+    [null, /broker 2 was unregistered/],
+    ['another', /another process is/],
+  ] as const) {
+    await using broker = await oneBroker()
+    const { store, watcher, timers } = broker
+    const failures: unknown[] = []
+    await using registration = await Registration.register({
+      store,
+      watcher,
+      clock: timers,
+      timers,
+      logger: new MemoryLogger(),
+      sessionMs: 9000,
+      newClusterId: () => 'x',
+      interBrokerListener: 'PLAINTEXT',
+      session: new LeasedSession({ clock: timers, timers, onExpired: () => {} }),
+      onSession: () => {},
+      onFailure: (error) => void failures.push(error),
+      broker: plaintext(2),
+    })
+    await registration.serve()
+    const key = brokerKey(2)
+    const value = successor && encodeBroker({ ...broker.image().brokers.get(2)!, incarnation: successor })
+    const change = value === null ? { puts: [], deletes: [key] } : { puts: [{ key, value }], deletes: [] }
+    await store.commit({ ifRevision: [], ...change })
+    await timers.run(1000)
+    assert.match(String(failures), message)
+    assert.equal(failures.length, 1)
+    await store.commit({ ifRevision: [], puts: [], deletes: [sessionKey(2)] })
+    await timers.run(1000)
+    assert.equal(broker.image().sessions.has(2), false)
+    await registration.leave(5000)
+  }
+})
+
+test('a broker whose store is away can stop', async () => {
+  const store = new AwayStore()
+  await using broker = await oneBroker({ store })
+  store.isAway = true
+  store.loseLease(CONTROLLER_LEASE)
+  store.loseLease(BROKER_LEASE)
+  await broker.timers.run(1000)
+  const left = broker.registrations[0]!.leave(5000)
+  await broker.timers.run(5000)
+  await left
+})

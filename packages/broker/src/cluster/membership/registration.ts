@@ -1,0 +1,365 @@
+/**
+ * Registers this broker, keeps its session key in the metadata store, and lets the broker leave in order.
+ *
+ * The broker writes both documents itself, so it can register while there is no controller. The controller reads them: it
+ * unfences a broker that has a session, fences a broker that has none, and moves leaders away from a broker that stops
+ * (liveness-plans.ts).
+ *
+ * While the store cannot be reached the broker keeps running. Its session may expire; the broker writes a new session key
+ * when the store is back.
+ */
+import { aborted, deferred } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock, Timers } from '@ottla/base/time'
+import {
+  type BrokerRegistration,
+  brokerKey,
+  type CommitOutcome,
+  type CommitRequest,
+  encodeBroker,
+  encodeSession,
+  endpointOf,
+  isEligible,
+  type Lease,
+  type MetadataImage,
+  type MetadataStore,
+  type MetadataWatcher,
+  type Snapshot,
+  sessionKey,
+  type UntilAvailableOptions,
+  type Uuid,
+  untilAvailable,
+} from '@ottla/metadata'
+import type { RegisterBroker } from '../commands/controller-client.ts'
+import { planRegisterBroker } from '../controller/broker-plans.ts'
+import type { LeasedSession } from './broker-session.ts'
+import { planRevocation } from './session-revocation.ts'
+
+export interface RegistrationOptions {
+  readonly store: MetadataStore
+  readonly watcher: MetadataWatcher
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly broker: RegisterBroker
+  /** The listener by which brokers reach each other. Two brokers with one address there are refused. */
+  readonly interBrokerListener: string
+  /** `broker.session.timeout.ms` */
+  readonly sessionMs: number
+  readonly newClusterId: () => Uuid
+  /** Renewed from `serve` on. The caller disposes it, after the registration. */
+  readonly session: LeasedSession
+  /** Called when the broker has a session, the first one or another one after that had ended. */
+  readonly onSession: () => void
+  /**
+   * The session cannot be renewed any more: the store failed, or this process is no longer the registered broker
+   * (DuplicateBrokerError, UnregisteredBrokerError).
+   */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** Host names that mean another machine on each machine. They do not prove that a process took the place of another. */
+const LOCAL_NAMES = /^(localhost$|127\.|::1$)/i
+
+/** Another process has this broker's id or address. The message says what to do. */
+export class DuplicateBrokerError extends Error {
+  override readonly name = 'DuplicateBrokerError'
+}
+
+/** The broker was unregistered while it had no session. The message says what to do. */
+export class UnregisteredBrokerError extends Error {
+  override readonly name = 'UnregisteredBrokerError'
+}
+
+export class Registration implements AsyncDisposable {
+  readonly session: LeasedSession
+  readonly #options: RegistrationOptions
+  readonly #stop = new AbortController()
+  #isStopping = false
+  #renewing: Promise<void> = Promise.resolve()
+
+  private constructor(options: RegistrationOptions, epoch: number) {
+    this.#options = options
+    this.session = options.session
+    this.session.registered(epoch)
+  }
+
+  /** Resolves once this broker's own image shows the registration. Rejects with DuplicateBrokerError. */
+  static async register(options: RegistrationOptions): Promise<Registration> {
+    const { watcher, broker, newClusterId } = options
+    await endPredecessor(options)
+    for (;;) {
+      await untilIdIsFree(options)
+      await untilAddressIsFree(options)
+      const plan = planRegisterBroker(watcher.image, broker, { newClusterId })
+      const outcome = await settled({ ...options, signal: new AbortController().signal }, plan)
+      const registered = registrationOf(watcher.image, broker)
+      if (registered !== null) {
+        const registration = new Registration(options, registered.epoch)
+        registration.#endWhenReplaced()
+        return registration
+      }
+      if (outcome.type === 'committed') throw duplicate(broker.id)
+    }
+  }
+
+  /** Keeps a session from now on. Resolves when the controller has unfenced this broker. */
+  async serve(): Promise<void> {
+    await this.#writeSessionKey()
+    this.#options.onSession()
+    this.#renewing = this.#renewSessions()
+    const { watcher, broker } = this.#options
+    await watcher.until((image) => registrationOf(image, broker)?.fenced === false)
+  }
+
+  /**
+   * Waits until other brokers lead what this broker led, as far as other replicas can lead, for `timeoutMs` at most. The
+   * session ends with `dispose`.
+   */
+  async leave(timeoutMs: number): Promise<void> {
+    const { watcher, timers, broker } = this.#options
+    this.#isStopping = true
+    if (this.session.lease === null || !leadsForOthers(watcher.image, broker.id)) return
+    const enough = deferred<void>()
+    const timer = timers.after(timeoutMs, enough.resolve)
+    const moved = this.#untilMoved().catch(() => undefined)
+    this.#renewing = Promise.all([this.#renewing, moved]).then(() => undefined)
+    await Promise.race([moved, enough.promise])
+    timer.cancel()
+  }
+
+  async #untilMoved(): Promise<void> {
+    const { watcher, broker } = this.#options
+    await this.#writeSessionKey()
+    await watcher.until((image) => !leadsForOthers(image, broker.id), { signal: this.#stop.signal })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort()
+    // A write that is under way could restore the session key after its removal.
+    await this.#renewing
+    if (this.#isStopping && this.session.lease !== null) await this.#fenceItself()
+    await this.session.lease?.release()
+  }
+
+  /** Saves the controller a step. If the commit fails, the controller fences this broker when its session ends. */
+  async #fenceItself(): Promise<void> {
+    const { store, watcher, broker } = this.#options
+    const registered = registrationOf(watcher.image, broker)
+    const session = watcher.image.sessions.get(broker.id)
+    if (registered === null || registered.fenced || session?.incarnation !== broker.incarnation) return
+    await store.commit({
+      ifRevision: [
+        { key: brokerKey(broker.id), revision: registered.revision },
+        { key: sessionKey(broker.id), revision: session.revision },
+      ],
+      puts: [{ key: brokerKey(broker.id), value: encodeBroker({ ...registered, fenced: true }) }],
+      deletes: [sessionKey(broker.id)],
+    })
+  }
+
+  /**
+   * Fails when the registration is removed or replaced. The controller never unfences a broker without a registration, and
+   * a session key of this process would make it fence the other process.
+   */
+  #endWhenReplaced(): void {
+    const { watcher, broker, onFailure } = this.#options
+    const isGone = (image: MetadataImage): boolean => registrationOf(image, broker) === null
+    const end = ({ brokers }: MetadataImage): void => {
+      if (this.#stop.signal.aborted) return
+      this.#stop.abort()
+      onFailure(brokers.has(broker.id) ? duplicate(broker.id) : unregistered(broker.id))
+    }
+    watcher.until(isGone, { signal: this.#stop.signal }).then(end, () => undefined)
+  }
+
+  /** Starts a new session each time that one has ended. The controller then unfences this broker again. */
+  async #renewSessions(): Promise<void> {
+    try {
+      while (!this.#stop.signal.aborted) {
+        const round = new AbortController()
+        await aborted(AbortSignal.any([this.session.lease!.lost, this.#stop.signal, this.#revoked(round.signal)]))
+        round.abort()
+        if (this.#stop.signal.aborted) return
+        this.session.ended()
+        this.#options.logger.warn(
+          'The session of this broker has ended, so others took its partitions over: it comes back by itself. If this repeats, look at its load and its network',
+          {
+            brokerId: this.#options.broker.id,
+          },
+        )
+        await this.#writeSessionKey()
+        if (this.session.isLive) this.#options.onSession()
+      }
+    } catch (error) {
+      if (!this.#stop.signal.aborted) this.#options.onFailure(error)
+    }
+  }
+
+  /** Aborts when the session key is removed while its lease is live: another broker revoked the session. */
+  #revoked(signal: AbortSignal): AbortSignal {
+    const revoked = new AbortController()
+    const { watcher, broker } = this.#options
+    watcher
+      .until((image) => !image.sessions.has(broker.id), { signal })
+      .then(
+        () => revoked.abort(),
+        () => undefined,
+      )
+    return revoked.signal
+  }
+
+  /** Writes the session key, tied to the present lease or, if that has ended, to a new one. */
+  async #writeSessionKey(): Promise<void> {
+    const { watcher, broker } = this.#options
+    const key = sessionKey(broker.id)
+    while (!this.#stop.signal.aborted) {
+      const lease = await this.#liveLease()
+      await untilIdIsFree(this.#options)
+      const before = watcher.image.sessions.get(broker.id)
+      const value = encodeSession({ incarnation: broker.incarnation, stopping: this.#isStopping })
+      const ifRevision = [{ key, revision: before?.revision ?? 0 }]
+      const request = { ifRevision, puts: [{ key, value }], deletes: [], lease }
+      const outcome = await settled({ ...this.#options, signal: this.#stop.signal }, request)
+      if (outcome.type === 'committed') return this.session.shown()
+    }
+  }
+
+  async #liveLease(): Promise<Lease> {
+    const held = this.session.lease
+    if (held?.isLive() === true) return held
+    const { store, sessionMs } = this.#options
+    const lease = await untilAvailable(() => store.lease(sessionMs), { ...this.#options, signal: this.#stop.signal })
+    this.session.renew(lease)
+    return lease
+  }
+}
+
+/** Commits, and waits until the image shows the result, also after an unknown outcome. */
+export async function settled(
+  options: Pick<RegistrationOptions, 'store' | 'watcher'> & UntilAvailableOptions,
+  request: CommitRequest,
+): Promise<CommitOutcome> {
+  const { store, watcher, signal } = options
+  const outcome = await store.commit(request)
+  const newest = (): Promise<Snapshot> => store.read('brokers/', { signal })
+  const { revision } = outcome.type === 'committed' ? outcome : await untilAvailable(newest, options)
+  await watcher.reached(revision, { signal })
+  return outcome
+}
+
+/**
+ * Ends the session of this broker's last process, if that process was killed; else the cluster waits until the session
+ * expires. This process has the same log directories, which are locked, and the same address: so the last one has ended.
+ */
+async function endPredecessor(options: RegistrationOptions): Promise<void> {
+  const { watcher, broker, logger } = options
+  const { image } = watcher
+  const session = image.sessions.get(broker.id)
+  if (session === undefined || !isSuccessor(image.brokers.get(broker.id), options)) return
+  logger.info('The last process of this broker did not stop in order: its session is revoked', {
+    brokerId: broker.id,
+  })
+  await settled(
+    { ...options, signal: new AbortController().signal },
+    planRevocation(image, broker.id, session.revision),
+  )
+}
+
+function isSuccessor(
+  before: BrokerRegistration | undefined,
+  { broker, interBrokerListener }: RegistrationOptions,
+): boolean {
+  if (before === undefined || before.directories.length === 0) return false
+  const own = broker.listeners.find(({ name }) => name === interBrokerListener)
+  const its = endpointOf(before, interBrokerListener)
+  if (own === undefined || LOCAL_NAMES.test(own.host)) return false
+  const hasItsAddress = own.host === its?.host && own.port === its.port
+  return hasItsAddress && before.directories.every((id) => broker.directories.includes(id))
+}
+
+async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
+  const { watcher, broker, logger } = options
+  const isFree = (image: MetadataImage): boolean => {
+    const session = image.sessions.get(broker.id)
+    return session === undefined || session.incarnation === broker.incarnation
+  }
+  if (isFree(watcher.image)) return
+  logger.info('Another process was this broker a moment ago: waiting for its session to end', { brokerId: broker.id })
+  await untilSessionEnds(options, isFree, () => duplicate(broker.id))
+}
+
+/**
+ * Clients and brokers that get one address for two brokers reach only one of them. It happens if brokers on several machines
+ * advertise `localhost`.
+ */
+async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
+  const { watcher, logger } = options
+  const holder = holderOfAddress(watcher.image, options)
+  if (holder === null) return
+  logger.info('Another broker had this address a moment ago: waiting for its session to end', { brokerId: holder.id })
+  const isFree = (image: MetadataImage): boolean => holderOfAddress(image, options) === null
+  await untilSessionEnds(options, isFree, () => {
+    const { id, host, port } = holder
+    return new DuplicateBrokerError(
+      `Cannot be told to others as ${host}:${port}: broker ${id} is. Set advertised.listeners to an address of this machine.`,
+    )
+  })
+}
+
+function holderOfAddress(
+  image: MetadataImage,
+  { broker, interBrokerListener }: RegistrationOptions,
+): { readonly id: number; readonly host: string; readonly port: number } | null {
+  const own = broker.listeners.find(({ name }) => name === interBrokerListener)
+  for (const other of image.brokers.values()) {
+    if (other.id === broker.id || !image.sessions.has(other.id)) continue
+    const reached = endpointOf(other, interBrokerListener)
+    if (reached !== undefined && reached.host === own?.host && reached.port === own.port) {
+      return { id: other.id, host: reached.host, port: reached.port }
+    }
+  }
+  return null
+}
+
+/** Rejects with the refusal after two session timeouts: the session of a process that has died has expired by then. */
+async function untilSessionEnds(
+  { watcher, timers, sessionMs }: RegistrationOptions,
+  isFree: (image: MetadataImage) => boolean,
+  refusal: () => DuplicateBrokerError,
+): Promise<void> {
+  const enough = deferred<void>()
+  const timer = timers.after(sessionMs * 2, () => enough.reject(refusal()))
+  try {
+    await Promise.race([watcher.until(isFree), enough.promise])
+  } finally {
+    timer.cancel()
+  }
+}
+
+function registrationOf(image: MetadataImage, broker: RegisterBroker): BrokerRegistration | null {
+  const found = image.brokers.get(broker.id)
+  return found?.incarnation === broker.incarnation ? found : null
+}
+
+/** Whether the broker leads a partition that another broker could lead. */
+function leadsForOthers(image: MetadataImage, brokerId: number): boolean {
+  for (const topic of image.topicsById.values()) {
+    for (const { leader, isr } of topic.partitions) {
+      if (leader === brokerId && isr.some((id) => id !== brokerId && isEligible(image, id))) return true
+    }
+  }
+  return false
+}
+
+function duplicate(id: number): DuplicateBrokerError {
+  return new DuplicateBrokerError(
+    `Cannot be broker ${id}: another process is. Stop that one first, or give this one an id of its own with node.id.`,
+  )
+}
+
+function unregistered(id: number): UnregisteredBrokerError {
+  return new UnregisteredBrokerError(
+    `Cannot go on: broker ${id} was unregistered while the cluster did not hear of it. Start it again to have it join anew.`,
+  )
+}

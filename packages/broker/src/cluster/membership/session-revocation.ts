@@ -1,0 +1,71 @@
+/**
+ * Ends the session of another broker whose address refuses connections, and its term as controller. So the controller elects
+ * new leaders at once, instead of when the session expires. The commit compares the revision of the session key, so it
+ * never ends the session of a later incarnation. A live broker starts a new session; it has lost its leaderships, but no
+ * data.
+ *
+ * Each incarnation is revoked once. If it has a session again, it is live, and only the network to it is broken. A
+ * revocation whose outcome is unknown is not repeated, because the session then expires by itself.
+ */
+import type { Logger } from '@ottla/base/logging'
+import {
+  type ChangeSet,
+  CONTROLLER_KEY,
+  type MetadataImage,
+  type MetadataStore,
+  type MetadataWatcher,
+  sessionKey,
+  type Uuid,
+} from '@ottla/metadata'
+
+export interface SessionRevocationOptions {
+  readonly store: Pick<MetadataStore, 'commit'>
+  readonly watcher: MetadataWatcher
+  readonly logger: Logger
+  /** Whether this broker is stopping. Mostly all brokers of its cluster are then. */
+  readonly isStopping: () => boolean
+}
+
+export class SessionRevocation {
+  readonly #options: SessionRevocationOptions
+  /** The last incarnation whose session was revoked, by broker id. */
+  readonly #revoked = new Map<number, Uuid>()
+
+  constructor(options: SessionRevocationOptions) {
+    this.#options = options
+  }
+
+  /** The broker refused a connection from this broker. Never rejects. */
+  async connectionRefused(brokerId: number): Promise<void> {
+    const { store, watcher, logger, isStopping } = this.#options
+    const session = watcher.image.sessions.get(brokerId)
+    if (session === undefined || this.#revoked.get(brokerId) === session.incarnation) return
+    this.#revoked.set(brokerId, session.incarnation)
+    const isExpected = session.stopping || isStopping()
+    logger[isExpected ? 'debug' : 'warn'](
+      'A broker refuses connections, so others take its partitions over: unless it was stopped on purpose, start it again',
+      { brokerId },
+    )
+    try {
+      await store.commit(planRevocation(watcher.image, brokerId, session.revision))
+    } catch (error) {
+      logger[isExpected ? 'debug' : 'warn'](
+        'Cannot end the session of a broker that refuses connections: others take its partitions over when the session ends by itself',
+        { brokerId, error },
+      )
+    }
+  }
+}
+
+/** Removes the session key if it still has this revision, and ends the broker's term as controller. */
+export function planRevocation(image: MetadataImage, brokerId: number, revision: number): ChangeSet {
+  const isController = image.controllerId === brokerId
+  return {
+    ifRevision: [
+      { key: sessionKey(brokerId), revision },
+      ...(isController ? [{ key: CONTROLLER_KEY, revision: image.controllerEpoch }] : []),
+    ],
+    puts: [],
+    deletes: [sessionKey(brokerId), ...(isController ? [CONTROLLER_KEY] : [])],
+  }
+}

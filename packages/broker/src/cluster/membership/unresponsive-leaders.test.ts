@@ -1,0 +1,217 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import {
+  applyRevision,
+  CONTROLLER_KEY,
+  type CommitOutcome,
+  type CommitRequest,
+  encodeController,
+  encodeSession,
+  encodeSilentReport,
+  type Lease,
+  type MetadataImage,
+  type PartitionImage,
+  sessionKey,
+  silentReportKey,
+} from '@ottla/metadata'
+import { clusterImage } from '../../testing/plan-image.ts'
+import { planSilentLeader, SilentLeaders } from './unresponsive-leaders.ts'
+
+/** Only its promise reactions matter here. */
+const time = new FakeTime()
+
+/** A cluster whose brokers all live, and what they have written of each other. */
+class World {
+  image: MetadataImage
+
+  constructor(partitions: readonly Partial<PartitionImage>[] = [{}], brokers: readonly number[] = [1, 2, 3]) {
+    this.image = clusterImage(partitions, { brokers })
+    for (const id of brokers) this.sign(id)
+  }
+
+  put(key: string, value: string | null): void {
+    const revision = this.image.revision + 1
+    this.image = applyRevision(this.image, revision, [{ key, value, revision }])
+  }
+
+  sign(id: number, stopping = false): void {
+    this.put(sessionKey(id), encodeSession({ incarnation: `of-${id}`, stopping }))
+  }
+
+  says(by: number, silent: number): void {
+    this.put(silentReportKey(silent, by), encodeSilentReport(this.image.sessions.get(silent)!.revision))
+  }
+
+  get deleted(): readonly string[] | null {
+    return planSilentLeader(this.image, 1)?.deletes ?? null
+  }
+}
+
+test('a leader that answers no follower loses its session, and the reports are removed', () => {
+  const world = new World()
+  world.says(2, 1)
+  assert.equal(world.deleted, null, 'one follower may be the one that is cut off')
+  world.says(3, 1)
+  assert.deepEqual(world.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
+})
+
+test('a revocation compares the session, the controller epoch and the reports that it is based on', () => {
+  const world = new World()
+  world.put(CONTROLLER_KEY, encodeController(1))
+  world.says(2, 1)
+  world.says(3, 1)
+  const { ifRevision, deletes } = planSilentLeader(world.image, 1)!
+  const { sessions, silentReports, controllerEpoch } = world.image
+  assert.deepEqual(ifRevision, [
+    { key: sessionKey(1), revision: sessions.get(1)!.revision },
+    { key: CONTROLLER_KEY, revision: controllerEpoch },
+    { key: silentReportKey(1, 2), revision: silentReports.get(silentReportKey(1, 2))!.revision },
+    { key: silentReportKey(1, 3), revision: silentReports.get(silentReportKey(1, 3))!.revision },
+  ])
+  assert.ok(deletes.includes(CONTROLLER_KEY), 'its term as controller ends with it')
+})
+
+test('reports of half of the followers are not enough, and other brokers have no vote', () => {
+  const world = new World([{}, { replicas: [1, 4, 5, 6], isr: [1, 4, 5] }], [1, 2, 3, 4, 5, 6])
+  world.says(2, 1)
+  world.says(3, 1)
+  world.says(6, 1)
+  assert.equal(world.deleted, null)
+  world.says(4, 1)
+  assert.deepEqual(world.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3), silentReportKey(1, 4)])
+})
+
+test('of two brokers that do not reach each other neither revokes the other', () => {
+  const world = new World([{ replicas: [1, 2], isr: [1, 2] }], [1, 2])
+  world.says(2, 1)
+  assert.equal(world.deleted, null)
+})
+
+test('a report about an earlier session does not count', () => {
+  const world = new World()
+  world.says(2, 1)
+  world.says(3, 1)
+  world.sign(1)
+  assert.equal(world.deleted, null)
+  world.says(2, 1)
+  assert.equal(world.deleted, null)
+})
+
+test('stopping and fenced followers have no vote, and are not counted', () => {
+  const world = new World([{ replicas: [1, 2, 3, 4], isr: [1, 2, 3, 4] }], [1, 2, 3, 4])
+  world.says(2, 1)
+  world.says(3, 1)
+  world.sign(3, true)
+  assert.equal(world.deleted, null)
+})
+
+test('a leader that is the only replica in sync keeps its session: no other replica could lead', () => {
+  const world = new World([{ isr: [1] }, { isr: [1, 2] }])
+  world.says(2, 1)
+  world.says(3, 1)
+  assert.equal(world.deleted, null)
+})
+
+test('a broker that leads nothing keeps its session, whatever is reported', () => {
+  const world = new World([{ leader: 2 }])
+  world.says(2, 1)
+  world.says(3, 1)
+  assert.equal(world.deleted, null)
+})
+
+const lease = (isLive: boolean): Lease => ({ isLive: () => isLive }) as unknown as Lease
+
+function reports(world: World, options: { isLive?: boolean; outcome?: CommitOutcome } = {}) {
+  const committed: CommitRequest[] = []
+  const own = lease(options.isLive ?? true)
+  const store = {
+    commit: async (request: CommitRequest): Promise<CommitOutcome> => {
+      committed.push(request)
+      return options.outcome ?? { type: 'committed', revision: world.image.revision + 1 }
+    },
+  }
+  const logger = new MemoryLogger()
+  const silentLeaders = new SilentLeaders({ brokerId: 2, store, watcher: world, logger, lease: () => own })
+  return { silentLeaders, committed, own }
+}
+
+test('a report is written once for a session, tied to the writer’s lease, and removed when the leader answers', async () => {
+  const world = new World()
+  const { silentLeaders, committed, own } = reports(world)
+  silentLeaders.withdraw(1)
+  assert.equal(committed.length, 0)
+  silentLeaders.report(1)
+  const key = silentReportKey(1, 2)
+  assert.deepEqual(
+    committed.map(({ puts, lease: tiedTo }) => [puts[0]!.key, tiedTo]),
+    [[key, own]],
+  )
+  await time.settle()
+  world.says(2, 1)
+  silentLeaders.report(1)
+  assert.equal(committed.length, 1)
+  silentLeaders.withdraw(1)
+  assert.deepEqual(committed.at(-1)!.deletes, [key])
+})
+
+test('a report whose commit ends after the leader has answered is removed, and never counted', async () => {
+  for (const isImageFirst of [true, false]) {
+    const world = new World()
+    const { silentLeaders, committed } = reports(world)
+    silentLeaders.report(1)
+    silentLeaders.withdraw(1)
+    if (!isImageFirst) await time.settle()
+    world.says(2, 1)
+    world.says(3, 1)
+    silentLeaders.publish(world.image)
+    await time.settle()
+    assert.deepEqual(
+      committed.map(({ deletes }) => deletes),
+      [[], [silentReportKey(1, 2)]],
+    )
+  }
+})
+
+test('a slow store gets each report and each revocation once', () => {
+  const world = new World()
+  const { silentLeaders, committed } = reports(world)
+  for (let look = 0; look < 5; look++) silentLeaders.report(1)
+  assert.equal(committed.length, 1)
+  world.says(2, 1)
+  const next = reports(world)
+  for (let image = 0; image < 5; image++) next.silentLeaders.publish(world.image)
+  assert.equal(next.committed.length, 1)
+})
+
+test('a broker without a session writes no report, and none is written about a broker without a session', () => {
+  const world = new World()
+  const dead = reports(world, { isLive: false })
+  dead.silentLeaders.report(1)
+  const alive = reports(world)
+  alive.silentLeaders.report(7)
+  assert.deepEqual([...dead.committed, ...alive.committed], [])
+})
+
+test('a follower that has reported revokes a session once, and tries again after a conflict', async () => {
+  const world = new World()
+  world.says(2, 1)
+  world.says(3, 1)
+  const { silentLeaders, committed } = reports(world)
+  silentLeaders.report(1)
+  silentLeaders.publish(world.image)
+  silentLeaders.publish(world.image)
+  assert.equal(committed.length, 1)
+  const refused = reports(world, { outcome: { type: 'conflict' } })
+  refused.silentLeaders.report(1)
+  refused.silentLeaders.publish(world.image)
+  await Promise.resolve()
+  await Promise.resolve()
+  refused.silentLeaders.publish(world.image)
+  assert.equal(refused.committed.length, 2)
+  world.put(silentReportKey(1, 2), null)
+  const bystander = reports(world)
+  bystander.silentLeaders.publish(world.image)
+  assert.deepEqual(bystander.committed, [])
+})

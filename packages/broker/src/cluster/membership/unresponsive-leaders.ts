@@ -1,0 +1,155 @@
+/**
+ * Ends the session of a leader that does not answer its followers. Such a leader still reaches the store, so its session
+ * does not expire, but nothing that it leads can be replicated. Each follower that gets no answer writes a report. If more
+ * than half of the followers have reported, and at least two, one of them revokes the leader's session, and the controller
+ * elects other leaders.
+ *
+ * One report alone proves nothing: the follower itself may be cut off. The removed leader starts a new session at once, and
+ * comes back without its leaderships. The commit that revokes the session also removes the reports. A report is tied to the
+ * lease of its writer, so a dead broker has no vote.
+ */
+import type { Logger } from '@ottla/base/logging'
+import {
+  type CommitRequest,
+  encodeSilentReport,
+  isEligible,
+  type Lease,
+  type MetadataImage,
+  type MetadataStore,
+  type MetadataWatcher,
+  silentReportKey,
+} from '@ottla/metadata'
+import { planRevocation } from './session-revocation.ts'
+
+/** If two brokers do not reach each other, one report does not show which of them is cut off. */
+const VOTES_MIN = 2
+
+export interface SilentLeadersOptions {
+  readonly brokerId: number
+  readonly store: Pick<MetadataStore, 'commit'>
+  readonly watcher: Pick<MetadataWatcher, 'image'>
+  readonly logger: Logger
+  /** The lease of this broker's own session; null before the first session. */
+  readonly lease: () => Lease | null
+}
+
+export class SilentLeaders {
+  readonly #options: SilentLeadersOptions
+  /** The leaders that do not answer this broker at this moment. */
+  readonly #silent = new Set<number>()
+  /** The leaders whose report is being written or removed. */
+  readonly #underWay = new Set<number>()
+  /** The revision of the session key that this broker tried to revoke last, by leader. */
+  readonly #revoked = new Map<number, number>()
+
+  constructor(options: SilentLeadersOptions) {
+    this.#options = options
+  }
+
+  /** The leader does not answer this broker. May be called again and again. */
+  report(leaderId: number): void {
+    this.#silent.add(leaderId)
+    const { brokerId, watcher } = this.#options
+    const { image } = watcher
+    const lease = this.#options.lease()
+    const session = image.sessions.get(leaderId)
+    if (session === undefined || lease?.isLive() !== true) return
+    const key = silentReportKey(leaderId, brokerId)
+    if (image.silentReports.get(key)?.sessionRevision === session.revision) return
+    const puts = [{ key, value: encodeSilentReport(session.revision) }]
+    // The leader may have answered meanwhile, and the image may show the report before the commit resolves.
+    const check = (): void => {
+      if (!this.#silent.has(leaderId)) this.withdraw(leaderId)
+    }
+    void this.#write(leaderId, { ifRevision: [], puts, deletes: [], lease }).then(check)
+  }
+
+  /** The leader answers again, or this broker does not follow it any more. */
+  withdraw(leaderId: number): void {
+    this.#silent.delete(leaderId)
+    const key = silentReportKey(leaderId, this.#options.brokerId)
+    if (this.#options.watcher.image.silentReports.has(key)) {
+      void this.#write(leaderId, { ifRevision: [], puts: [], deletes: [key] })
+    }
+  }
+
+  /** Counts the reports of a new image about leaders that this broker has reported. */
+  publish(image: MetadataImage): void {
+    if (image.silentReports.size === 0) return
+    for (const [leaderId, session] of image.sessions) {
+      if (!image.silentReports.has(silentReportKey(leaderId, this.#options.brokerId))) continue
+      // The report was written after the leader had answered again. If it stayed, it would count together with later reports.
+      if (!this.#silent.has(leaderId)) {
+        this.withdraw(leaderId)
+        continue
+      }
+      if (this.#revoked.get(leaderId) === session.revision) continue
+      const ends = planSilentLeader(image, leaderId)
+      if (ends === null) continue
+      this.#revoked.set(leaderId, session.revision)
+      this.#options.logger.warn(
+        'A leader does not answer its followers, so others take its partitions over: look at the disk, the load and the network of that broker',
+        {
+          brokerId: leaderId,
+        },
+      )
+      // If a report was removed at the same moment, the commit fails. The next image is counted anew.
+      void this.#commit(leaderId, ends).then((isDone) => isDone || this.#revoked.delete(leaderId))
+    }
+  }
+
+  /** One write at a time for each leader. Otherwise each call would add a write while the store is slow. */
+  async #write(leaderId: number, request: CommitRequest): Promise<void> {
+    if (this.#underWay.has(leaderId)) return
+    this.#underWay.add(leaderId)
+    await this.#commit(leaderId, request)
+    this.#underWay.delete(leaderId)
+  }
+
+  /** False if the commit failed or its outcome is unknown. The next call or image repeats it if it is still needed. */
+  async #commit(leaderId: number, request: CommitRequest): Promise<boolean> {
+    const { store, logger } = this.#options
+    try {
+      return (await store.commit(request)).type === 'committed'
+    } catch (error) {
+      logger.warn('Cannot write into the metadata store that a leader does not answer: trying again while it is so', {
+        brokerId: leaderId,
+        error,
+      })
+      return false
+    }
+  }
+}
+
+/** Revokes the leader's session; null if too few of its followers have reported it. */
+export function planSilentLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
+  const session = image.sessions.get(leaderId)
+  if (session === undefined) return null
+  const followers = followersOf(image, leaderId)
+  const votes = [...followers].flatMap((id) => {
+    const key = silentReportKey(leaderId, id)
+    const report = image.silentReports.get(key)
+    return report?.sessionRevision === session.revision ? [{ key, revision: report.revision }] : []
+  })
+  if (votes.length < VOTES_MIN || votes.length * 2 <= followers.size) return null
+  const ends = planRevocation(image, leaderId, session.revision)
+  return {
+    ...ends,
+    ifRevision: [...ends.ifRevision, ...votes],
+    deletes: [...ends.deletes, ...votes.map(({ key }) => key)],
+  }
+}
+
+/**
+ * The live brokers that are in sync with a partition of this leader. Only these can lead in its place; if there are none, a
+ * revocation would only interrupt the partitions.
+ */
+function followersOf(image: MetadataImage, leaderId: number): ReadonlySet<number> {
+  const followers = new Set<number>()
+  for (const { partitions } of image.topicsById.values()) {
+    for (const { leader, isr } of partitions) if (leader === leaderId) for (const id of isr) followers.add(id)
+  }
+  followers.delete(leaderId)
+  for (const id of followers) if (!isEligible(image, id)) followers.delete(id)
+  return followers
+}

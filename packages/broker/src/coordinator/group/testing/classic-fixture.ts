@@ -1,0 +1,251 @@
+/**
+ * For the tests of this folder: a group machine with one classic group, driven like the runtime does, and requests with
+ * default fields. After each event the harness checks the invariants of the group; see `check`.
+ */
+import assert from 'node:assert/strict'
+import { type ErrorName, errorName } from '@ottla/protocol'
+import type { Step, Ticket } from '../../runtime/state-machine.ts'
+import type { ClassicGroup } from '../classic/classic-group.ts'
+import type {
+  HeartbeatReply,
+  JoinCall,
+  JoinReply,
+  LeaveReply,
+  LeaveRequest,
+  SyncCall,
+  SyncReply,
+} from '../classic/classic-replies.ts'
+import type { Caller } from '../group.ts'
+import { GroupMachine } from '../group-machine.ts'
+import type { GroupRecordValue } from '../group-records.ts'
+import { START_MS, TestEnvironment, TestTicket, Transcript, testCaller } from './transcript.ts'
+
+export const GROUP_ID = 'g'
+export { START_MS }
+
+/** The machine must not remove empty groups while a test lets time pass. */
+const NEVER_MS = Number.MAX_SAFE_INTEGER
+
+export interface JoinParts {
+  readonly memberId?: string
+  readonly instanceId?: string
+  readonly protocols?: readonly string[]
+  /** Metadata of all the protocols. */
+  readonly metadata?: string | Buffer
+  readonly protocolType?: string
+  readonly sessionTimeoutMs?: number
+  readonly rebalanceTimeoutMs?: number
+  readonly apiVersion?: number
+  readonly clientId?: string
+  readonly connectionId?: number
+}
+
+export interface SyncParts {
+  readonly memberId: string
+  readonly generation: number
+  readonly assignments?: Readonly<Record<string, string>>
+  readonly instanceId?: string
+  readonly protocolType?: string | null
+  readonly protocol?: string | null
+  readonly apiVersion?: number
+}
+
+export class ClassicHarness {
+  readonly environment = new TestEnvironment()
+  readonly transcript: Transcript<GroupMachine>
+  readonly #parkable: TestTicket<never>[] = []
+
+  constructor() {
+    const { environment } = this
+    this.transcript = new Transcript(
+      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
+    )
+  }
+
+  get group(): ClassicGroup {
+    const group = this.transcript.subject.groups.get(GROUP_ID)
+    assert.ok(group?.kind === 'classic', 'There is a classic group')
+    return group
+  }
+
+  get hasGroup(): boolean {
+    return this.transcript.subject.groups.has(GROUP_ID)
+  }
+
+  get nowMs(): number {
+    return this.transcript.nowMs
+  }
+
+  join(parts: JoinParts = {}): TestTicket<JoinReply> {
+    const { apiVersion = 9, clientId = 'client', connectionId = 1 } = parts
+    const caller = testCaller({ apiVersion, clientId, connectionId })
+    const request = joinRequest(parts)
+    return this.#parked((machine, ticket: Ticket<JoinReply>, nowMs) => machine.join({ request, caller, ticket }, nowMs))
+  }
+
+  sync(parts: SyncParts): TestTicket<SyncReply> {
+    const caller = testCaller({ apiVersion: parts.apiVersion ?? 5 })
+    const request = syncRequest(parts)
+    return this.#parked((machine, ticket: Ticket<SyncReply>, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
+  }
+
+  heartbeat(memberId: string, generationId: number, groupInstanceId: string | null = null): ErrorName {
+    const request = { groupId: GROUP_ID, memberId, generationId, groupInstanceId }
+    const caller = testCaller()
+    const { reply } = this.#submit<HeartbeatReply>((machine, ticket, nowMs) =>
+      machine.heartbeat({ request, caller, ticket }, nowMs),
+    )
+    return errorName(reply.errorCode)
+  }
+
+  /** From version 3 on. */
+  leave(...leavers: { memberId?: string; instanceId?: string }[]): LeaveReply {
+    const members = leavers.map(({ memberId = '', instanceId = null }) => {
+      return { memberId, groupInstanceId: instanceId, reason: null }
+    })
+    return this.#leave({ groupId: GROUP_ID, memberId: '', members }, testCaller({ apiVersion: 5 }))
+  }
+
+  /** Up to version 2. */
+  leaveAlone(memberId: string): LeaveReply {
+    return this.#leave({ groupId: GROUP_ID, memberId, members: [] }, testCaller({ apiVersion: 2 }))
+  }
+
+  advance(ms: number): void {
+    this.transcript.advance(ms)
+    this.check()
+  }
+
+  /** A fail-over: the requests that wait are answered, and a new machine takes the log. */
+  failOver(): void {
+    for (const answer of this.transcript.subject.unloaded().answers) answer.give()
+    this.check()
+    this.transcript.run(this.transcript.restart().loaded(this.nowMs))
+    this.check()
+  }
+
+  /** A member of a first or further generation: with its id, once the join phase has ended. */
+  enter(parts: JoinParts = {}): { memberId: string; joined: TestTicket<JoinReply> } {
+    if (parts.instanceId !== undefined) {
+      const joined = this.join(parts)
+      const ids = [...this.group.members.all()].map(({ memberId }) => memberId)
+      return { memberId: ids.at(-1)!, joined }
+    }
+    const { memberId } = this.join(parts).reply
+    return { memberId, joined: this.join({ ...parts, memberId }) }
+  }
+
+  /** A stable first generation. Everybody is assigned `for <index>`, the first leads. */
+  stable(...members: JoinParts[]): string[] {
+    const entered = members.map((parts) => this.enter(parts))
+    this.advance(3000)
+    while (entered.some(({ joined }) => !joined.isAnswered)) this.advance(3000)
+    const ids = entered.map(({ memberId }) => memberId)
+    this.settle(ids)
+    return ids
+  }
+
+  /** All of the ids, the first of them the leader, sync the current generation. */
+  settle(ids: readonly string[]): void {
+    const { generation } = this.group
+    const assignments = Object.fromEntries(ids.map((memberId, index) => [memberId, `for ${index}`]))
+    for (const [index, memberId] of ids.entries()) {
+      this.sync({ memberId, generation, ...(index === 0 ? { assignments } : {}) })
+    }
+    assert.equal(this.group.state(), 'Stable')
+  }
+
+  /** The values of the group's records since `from`. */
+  records(from = 0): GroupRecordValue<'groupMetadata'>[] {
+    return this.transcript.records(from).map((record) => {
+      assert.equal(record.type, 'groupMetadata')
+      return record.value as GroupRecordValue<'groupMetadata'>
+    })
+  }
+
+  get recordCount(): number {
+    return this.transcript.log.length
+  }
+
+  /** What is left of each timer, by its kind or by the member of the session. */
+  timers(): Record<string, number> {
+    const ofGroup = [...this.transcript.timers].filter(([key]) => key.startsWith('['))
+    return Object.fromEntries(
+      ofGroup.map(([key, leftMs]) => {
+        const [groupId, what, memberId] = JSON.parse(key) as string[]
+        assert.equal(groupId, GROUP_ID)
+        return [memberId ?? what, leftMs]
+      }),
+    )
+  }
+
+  /** Every ticket is answered (the ticket itself fails at a second answer) or waits at exactly one member. */
+  check(): void {
+    const waiting: unknown[] = []
+    if (this.hasGroup) {
+      this.group.verify()
+      for (const { waitingJoin, waitingSync } of this.group.members.all()) {
+        waiting.push(...[waitingJoin?.ticket, waitingSync].filter((ticket) => ticket))
+      }
+    }
+    const unanswered = this.#parkable.filter((ticket) => !ticket.isAnswered)
+    assert.equal(new Set(waiting).size, waiting.length, 'No ticket waits twice')
+    assert.deepEqual(new Set(waiting), new Set<unknown>(unanswered), 'No ticket is forgotten, none waits in vain')
+  }
+
+  #leave(request: LeaveRequest, caller: Caller): LeaveReply {
+    return this.#submit<LeaveReply>((machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs)).reply
+  }
+
+  #parked<Reply>(event: (machine: GroupMachine, ticket: Ticket<Reply>, nowMs: number) => Step): TestTicket<Reply> {
+    const ticket = new TestTicket<Reply>()
+    this.#parkable.push(ticket as unknown as TestTicket<never>)
+    this.transcript.run(event(this.transcript.subject, ticket, this.nowMs))
+    this.check()
+    return ticket
+  }
+
+  #submit<Reply>(event: (machine: GroupMachine, ticket: Ticket<Reply>, nowMs: number) => Step): TestTicket<Reply> {
+    const ticket = this.transcript.submit(event)
+    this.check()
+    return ticket
+  }
+}
+
+export function errorOf(ticket: TestTicket<JoinReply> | TestTicket<SyncReply>): ErrorName {
+  return errorName(ticket.reply.errorCode)
+}
+
+export function joinRequest(parts: JoinParts): JoinCall['request'] {
+  const { memberId = '', instanceId = null, protocolType = 'consumer', protocols = ['range'] } = parts
+  const metadata = asBytes(parts.metadata ?? 'meta')
+  return {
+    groupId: GROUP_ID,
+    memberId,
+    groupInstanceId: instanceId,
+    protocolType,
+    reason: null,
+    protocols: protocols.map((name) => ({ name, metadata })),
+    sessionTimeoutMs: parts.sessionTimeoutMs ?? 10_000,
+    rebalanceTimeoutMs: parts.rebalanceTimeoutMs ?? 60_000,
+  }
+}
+
+export function syncRequest(parts: SyncParts): SyncCall['request'] {
+  const assignments = Object.entries(parts.assignments ?? {}).map(([memberId, text]) => {
+    return { memberId, assignment: Buffer.from(text) }
+  })
+  return {
+    groupId: GROUP_ID,
+    memberId: parts.memberId,
+    generationId: parts.generation,
+    assignments,
+    groupInstanceId: parts.instanceId ?? null,
+    protocolType: parts.protocolType === undefined ? 'consumer' : parts.protocolType,
+    protocolName: parts.protocol === undefined ? 'range' : parts.protocol,
+  }
+}
+
+function asBytes(content: string | Buffer): Buffer {
+  return typeof content === 'string' ? Buffer.from(content) : content
+}

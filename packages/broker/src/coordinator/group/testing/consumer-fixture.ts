@@ -1,0 +1,161 @@
+/** For the tests of this folder: a group machine with one group, and members that send requests to it. */
+import assert from 'node:assert/strict'
+import { imageChange, type MetadataImage } from '@ottla/metadata'
+import type { ClassicGroup } from '../classic/classic-group.ts'
+import type { ConsumerGroup } from '../consumer/consumer-group.ts'
+import type { ConsumerHeartbeatReply, HeartbeatRequest } from '../consumer/consumer-heartbeat.ts'
+import type { Caller } from '../group.ts'
+import { GroupMachine } from '../group-machine.ts'
+import type { GroupRecord } from '../group-records.ts'
+import type { AnyGroup } from '../groups-by-id.ts'
+import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller, topicIdOf } from './transcript.ts'
+
+export const GROUP = 'g'
+/** The machine must not remove empty groups while a test lets time pass. */
+const NEVER_MS = Number.MAX_SAFE_INTEGER
+
+/** The fields of a request; partitions by the name of the topic. */
+export interface Said extends Partial<Omit<HeartbeatRequest, 'topicPartitions' | 'memberEpoch'>> {
+  readonly epoch: number
+  readonly owned?: Readonly<Record<string, readonly number[]>> | null
+}
+
+export interface Told {
+  readonly memberId: string | null | undefined
+  readonly epoch: number
+  /** By the name of the topic; null: as before. */
+  readonly assignment: Readonly<Record<string, readonly number[]>> | null
+}
+
+export class Scene {
+  readonly environment = new TestEnvironment()
+  readonly transcript: Transcript<GroupMachine>
+
+  constructor(topics: Readonly<Record<string, number>> = {}) {
+    this.environment.currentImage = imageWith(topics)
+    const { environment } = this
+    this.transcript = new Transcript(
+      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
+    )
+  }
+
+  /** The group of either kind, if there is one. */
+  get present(): AnyGroup | undefined {
+    return this.transcript.subject.groups.get(GROUP)
+  }
+
+  get group(): ConsumerGroup {
+    const { present } = this
+    assert.ok(present?.kind === 'consumer', 'There is a consumer group')
+    return present
+  }
+
+  get classic(): ClassicGroup {
+    const { present } = this
+    assert.ok(present?.kind === 'classic', 'There is a classic group')
+    return present
+  }
+
+  /** What is left of each timer of the group. */
+  get timers(): ReadonlyMap<string, number> {
+    return new Map([...this.transcript.timers].filter(([key]) => key.startsWith('[')))
+  }
+
+  say(memberId: string, said: Said, caller: Partial<Caller> = {}): TestTicket<ConsumerHeartbeatReply> {
+    const request = requestOf(memberId, said)
+    const ticket = this.transcript.submit<ConsumerHeartbeatReply>((machine, asked, nowMs) =>
+      machine.consumerHeartbeat({ request, caller: testCaller({ apiVersion: 1, ...caller }), ticket: asked }, nowMs),
+    )
+    this.transcript.subject.verify()
+    return ticket
+  }
+
+  /** What the member is told. */
+  told(memberId: string, said: Said): Told {
+    return this.read(this.say(memberId, said).reply)
+  }
+
+  read(reply: ConsumerHeartbeatReply): Told {
+    const list = reply.assignment?.topicPartitions ?? null
+    const assignment = list && Object.fromEntries(list.map((each) => [this.nameOf(each.topicId), [...each.partitions]]))
+    return { memberId: reply.memberId, epoch: reply.memberEpoch, assignment }
+  }
+
+  /** A join, and the answer to it. */
+  join(memberId: string, topics: readonly string[], more: Partial<Said> = {}): Told {
+    return this.told(memberId, joining(topics, more))
+  }
+
+  /** The records of what is done meanwhile, as text: type and what matters of the value. */
+  records(act: () => void): string[] {
+    const from = this.transcript.log.length
+    act()
+    return this.transcript.records(from).map((record) => this.#line(record))
+  }
+
+  setTopics(topics: Readonly<Record<string, number>>): void {
+    this.setImage(imageWith(topics, this.environment.currentImage.revision + 1))
+  }
+
+  setImage(image: MetadataImage): void {
+    const before = this.environment.currentImage
+    this.environment.currentImage = image
+    this.transcript.run(this.transcript.subject.imageChanged(imageChange(before, image)))
+  }
+
+  nameOf(topicId: string): string {
+    return Buffer.from(topicId, 'base64url').toString().replaceAll('\0', '')
+  }
+
+  /** Another coordinator takes over. Of the steps that were not committed it has the first `kept`. */
+  failOver(kept?: number): void {
+    this.transcript.run(this.transcript.restart(kept).loaded(this.transcript.nowMs))
+  }
+
+  #line({ type, key, value }: GroupRecord): string {
+    const member = 'memberId' in key ? ` ${key.memberId}` : ''
+    const short = type.replace('consumerGroup', '')
+    return value === null ? `${short}${member} gone` : `${short}${member}${this.#facts(value)}`
+  }
+
+  #facts(value: object): string {
+    const facts: string[] = []
+    if ('epoch' in value) facts.push(`epoch ${value.epoch}`)
+    if ('assignmentEpoch' in value) facts.push(`epoch ${value.assignmentEpoch}`)
+    if ('memberEpoch' in value) facts.push(`epoch ${value.memberEpoch}`)
+    if ('state' in value) facts.push(`state ${value.state}`)
+    if ('subscribedTopicNames' in value) facts.push(String(value.subscribedTopicNames))
+    if ('topics' in value) facts.push(String(value.topics))
+    for (const field of ['topicPartitions', 'assignedPartitions', 'partitionsPendingRevocation']) {
+      if (field in value) facts.push(this.#partitions(value[field as keyof typeof value]))
+    }
+    return facts.length === 0 ? '' : `: ${facts.join(', ')}`
+  }
+
+  #partitions(list: readonly { topicId: string; partitions: readonly number[] }[]): string {
+    return `[${list.map(({ topicId, partitions }) => partitions.map((p) => `${this.nameOf(topicId)}${p}`).join(' ')).join(' ')}]`
+  }
+}
+
+export function joining(topics: readonly string[], more: Partial<Said> = {}): Said {
+  return { epoch: 0, rebalanceTimeoutMs: 60_000, subscribedTopicNames: [...topics], owned: {}, ...more }
+}
+
+export function requestOf(memberId: string, { epoch, owned = null, ...fields }: Said): HeartbeatRequest {
+  const topicPartitions =
+    owned &&
+    Object.entries(owned).map(([name, partitions]) => ({ topicId: topicIdOf(name), partitions: [...partitions] }))
+  return {
+    groupId: GROUP,
+    memberId,
+    memberEpoch: epoch,
+    instanceId: null,
+    rackId: null,
+    rebalanceTimeoutMs: -1,
+    subscribedTopicNames: null,
+    subscribedTopicRegex: null,
+    serverAssignor: null,
+    topicPartitions,
+    ...fields,
+  }
+}

@@ -1,0 +1,183 @@
+/** For the tests of this folder: a group machine with one streams group, and instances of an application that send it heartbeats. */
+import assert from 'node:assert/strict'
+import { imageChange } from '@ottla/metadata'
+import type { Caller } from '../group.ts'
+import { GroupMachine } from '../group-machine.ts'
+import type { StreamsSettings } from '../group-settings.ts'
+import { type DescribedStreamsGroup, describeStreamsGroup } from '../streams/describe-streams-group.ts'
+import type { StreamsGroup } from '../streams/streams-group.ts'
+import { handleHeartbeat } from '../streams/streams-heartbeat.ts'
+import type {
+  StreamsHeartbeatOutcome,
+  StreamsHeartbeatReply,
+  StreamsRequest,
+} from '../streams/streams-heartbeat-request.ts'
+import type { TaskList } from '../streams/tasks.ts'
+import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
+
+export const GROUP = 'app'
+/** The machine must not remove empty groups while a test lets time pass. */
+const NEVER_MS = Number.MAX_SAFE_INTEGER
+
+type SentTopology = NonNullable<StreamsRequest['topology']>
+type SentSubtopology = SentTopology['subtopologies'][number]
+
+/** Tasks as text: `0_1` is partition 1 of the subtopology 0. */
+export interface ToldTasks {
+  readonly active: readonly string[]
+  readonly standby: readonly string[]
+  readonly warmup: readonly string[]
+}
+
+export interface Told {
+  readonly epoch: number
+  /** Null: as before. */
+  readonly tasks: ToldTasks | null
+  /** Codes. */
+  readonly status: readonly number[]
+}
+
+export interface Said
+  extends Partial<Omit<StreamsRequest, 'activeTasks' | 'standbyTasks' | 'warmupTasks' | 'memberEpoch'>> {
+  readonly epoch: number
+  readonly owned?: ToldTasks | null
+}
+
+export const NOTHING: ToldTasks = { active: [], standby: [], warmup: [] }
+
+export class StreamsScene {
+  readonly environment = new TestEnvironment()
+  readonly transcript: Transcript<GroupMachine>
+
+  /** Without a delay of new groups, unless the settings have one. */
+  constructor(topics: Readonly<Record<string, number>>, settings: Partial<StreamsSettings> = {}) {
+    const { environment } = this
+    environment.currentImage = imageWith(topics)
+    this.set({ initialRebalanceDelayMs: 0, ...settings })
+    this.transcript = new Transcript(
+      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
+    )
+  }
+
+  get present(): StreamsGroup | undefined {
+    const group = this.transcript.subject.groups.get(GROUP)
+    if (group === undefined) return undefined
+    assert.ok(group.kind === 'streams', 'The group is a streams group')
+    return group
+  }
+
+  get group(): StreamsGroup {
+    const { present } = this
+    assert.ok(present !== undefined, 'There is a group')
+    return present
+  }
+
+  describe(): DescribedStreamsGroup {
+    return this.group.describe(describeStreamsGroup)
+  }
+
+  say(memberId: string, said: Said, caller: Partial<Caller> = {}): TestTicket<StreamsHeartbeatOutcome> {
+    const request = requestOf(memberId, said)
+    const ticket = this.transcript.submit<StreamsHeartbeatOutcome>((machine, asked) =>
+      machine.streamsHeartbeat(
+        { request, caller: testCaller({ apiVersion: 1, ...caller }), ticket: asked },
+        handleHeartbeat,
+      ),
+    )
+    this.transcript.subject.verify()
+    return ticket
+  }
+
+  told(memberId: string, said: Said): Told {
+    return read(this.say(memberId, said).reply.reply)
+  }
+
+  set(settings: Partial<StreamsSettings>): void {
+    const { streams } = this.environment.settings()
+    this.environment.changedSettings = { streams: { ...streams, ...settings } }
+  }
+
+  setTopics(topics: Readonly<Record<string, number>>): void {
+    const before = this.environment.currentImage
+    this.environment.currentImage = imageWith(topics, before.revision + 1)
+    this.transcript.run(this.transcript.subject.imageChanged(imageChange(before, this.environment.currentImage)))
+  }
+
+  /** Another coordinator takes over. Of the steps that were not committed it has the first `kept`. */
+  failOver(kept?: number): void {
+    this.transcript.run(this.transcript.restart(kept).loaded(this.transcript.nowMs))
+  }
+}
+
+/** Reads `in`, hands records on by `hop`, and counts them in a store with the changelog `log`. */
+export const COUNTING: SentTopology = {
+  epoch: 0,
+  subtopologies: [
+    subtopology('0', { sourceTopics: ['in'], repartitionSinkTopics: ['hop'] }),
+    subtopology('1', { repartitionSourceTopics: [internalTopic('hop')], stateChangelogTopics: [internalTopic('log')] }),
+  ],
+}
+
+export function subtopology(subtopologyId: string, fields: Partial<SentSubtopology>): SentSubtopology {
+  return {
+    subtopologyId,
+    sourceTopics: [],
+    sourceTopicRegex: [],
+    stateChangelogTopics: [],
+    repartitionSinkTopics: [],
+    repartitionSourceTopics: [],
+    copartitionGroups: [],
+    ...fields,
+  }
+}
+
+export function internalTopic(name: string, partitions = 0) {
+  return { name, partitions, replicationFactor: 0, topicConfigs: [] }
+}
+
+export function joining(more: Partial<Said> = {}): Said {
+  return { epoch: 0, rebalanceTimeoutMs: 60_000, topology: COUNTING, processId: 'p', owned: NOTHING, ...more }
+}
+
+export function requestOf(memberId: string, { epoch, owned = null, ...fields }: Said): StreamsRequest {
+  return {
+    groupId: GROUP,
+    memberId,
+    memberEpoch: epoch,
+    endpointInformationEpoch: -1,
+    instanceId: null,
+    rackId: null,
+    rebalanceTimeoutMs: -1,
+    topology: null,
+    activeTasks: owned && listOf(owned.active),
+    standbyTasks: owned && listOf(owned.standby),
+    warmupTasks: owned && listOf(owned.warmup),
+    processId: null,
+    userEndpoint: null,
+    clientTags: null,
+    taskOffsets: null,
+    taskEndOffsets: null,
+    shutdownApplication: false,
+    ...fields,
+  }
+}
+
+export function read({ memberEpoch, status, ...reply }: StreamsHeartbeatReply): Told {
+  const { activeTasks = null, standbyTasks = null, warmupTasks = null } = reply
+  const tasks = activeTasks && { active: text(activeTasks), standby: text(standbyTasks!), warmup: text(warmupTasks!) }
+  return { epoch: memberEpoch, tasks, status: status!.map(({ statusCode }) => statusCode) }
+}
+
+export function text(tasks: TaskList): string[] {
+  return tasks.flatMap(({ subtopologyId, partitions }) =>
+    partitions.map((partition) => `${subtopologyId}_${partition}`),
+  )
+}
+
+function listOf(tasks: readonly string[]): { subtopologyId: string; partitions: number[] }[] {
+  const byId = Map.groupBy(tasks, (task) => task.split('_')[0]!)
+  return Array.from(byId, ([subtopologyId, own]) => ({
+    subtopologyId,
+    partitions: own.map((task) => Number(task.split('_')[1])),
+  }))
+}

@@ -1,0 +1,55 @@
+/** The parts of a broker that are made with the first request that needs them: most brokers never do, and their code takes time to load. */
+import type { ShareDelivery, ShareDeliveryOptions } from '../../share-partition/share-delivery.ts'
+import type { ClientTelemetry, ClientTelemetryOptions } from '../../telemetry/client-telemetry.ts'
+import type { BrokerParts } from '../request/broker-parts.ts'
+
+/** A part that is made with its first use. */
+export class LatePart<T> {
+  readonly #make: () => Promise<T>
+  #making: Promise<T> | null = null
+  #made: T | null = null
+
+  constructor(make: () => Promise<T>) {
+    this.#make = make
+  }
+
+  /** The part, if anybody has used it. */
+  get made(): T | null {
+    return this.#made
+  }
+
+  use(): Promise<T> {
+    this.#making ??= this.#make().then((made) => {
+      this.#made = made
+      return made
+    })
+    return this.#making
+  }
+}
+
+export interface LateParts {
+  /** For share consumers. */
+  readonly shareDelivery: LatePart<ShareDelivery>
+  /** For clients that push metrics. */
+  readonly clientTelemetry: LatePart<ClientTelemetry>
+}
+
+type Options = ShareDeliveryOptions & Pick<ClientTelemetryOptions, 'image' | 'clock'> & Pick<BrokerParts, 'config'>
+
+export function lateParts(options: Options): LateParts {
+  return {
+    shareDelivery: new LatePart(async () => {
+      const { ShareDelivery } = await import('../../share-partition/share-delivery.ts')
+      return new ShareDelivery(options)
+    }),
+    clientTelemetry: new LatePart(async () => {
+      const { ClientTelemetry } = await import('../../telemetry/client-telemetry.ts')
+      const reader = new LatePart(async () => new (await import('../../telemetry/otlp-metrics.ts')).OtlpReader())
+      return new ClientTelemetry({
+        ...options,
+        bytesMax: () => options.config().int('telemetry.max.bytes'),
+        openReader: () => reader.use(),
+      })
+    }),
+  }
+}

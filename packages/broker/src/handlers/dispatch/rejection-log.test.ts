@@ -1,0 +1,104 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { allowAll } from '../../security/authorizer.ts'
+import { ClientIdentity } from '../request/client-identity.ts'
+import { LINES_MAX } from './limited-lines.ts'
+import { RefusalLog, refusalsIn } from './rejection-log.ts'
+
+const client = new ClientIdentity({
+  listener: 'PLAINTEXT',
+  address: '127.0.0.1',
+  connectionId: 1,
+  authorizer: allowAll,
+})
+
+test('errors are found at every level of a reply, with the topic or resource that they concern', () => {
+  assert.deepEqual(refusalsIn({ errorCode: 0, topics: [{ name: 'a', errorCode: 0 }] }), [])
+  assert.deepEqual(refusalsIn({ errorCode: 42, apiKeys: [] }), [{ subject: '', code: 42, message: null }])
+  const produce = {
+    responses: [
+      {
+        name: 't',
+        partitionResponses: [
+          { index: 0, errorCode: 0 },
+          { index: 3, errorCode: 2, errorMessage: 'bad' },
+        ],
+      },
+    ],
+  }
+  assert.deepEqual(refusalsIn(produce), [{ subject: 't-3', code: 2, message: 'bad' }])
+})
+
+test('a topic is logged by its name, also where the reply has only its id', () => {
+  const logger = new MemoryLogger()
+  const topicName = (id: string) => (id === 'V5oZNrKddKHZeIPcRL9rnQ' ? 'orders' : null)
+  const log = new RefusalLog({ logger, clock: new FakeTime(), topicName })
+  const partitions = [{ partitionIndex: 2, errorCode: 29 }]
+  for (const topicId of ['V5oZNrKddKHZeIPcRL9rnQ', 'gone'])
+    log.note('Fetch', client, { responses: [{ topicId, partitions }] })
+  const [known, unknown] = logger.lines.map(({ message }) => message)
+  assert.equal(known, 'Refused Fetch of "orders-2": TOPIC_AUTHORIZATION_FAILED')
+  assert.match(unknown!, /"gone-2"/)
+})
+
+test('a refused request is one line, whatever it was refused for', () => {
+  const logger = new MemoryLogger()
+  const log = new RefusalLog({ logger, clock: new FakeTime() })
+  log.note('CreateTopics', client, {
+    topics: [
+      { name: 'a', errorCode: 17 },
+      { name: 'b', errorCode: 36 },
+    ],
+  })
+  log.note('Metadata', client, { topics: [{ name: 'a', errorCode: 0 }] })
+  assert.equal(logger.lines.length, 1)
+  assert.match(logger.lines[0]!.message, /Refused CreateTopics of "a": INVALID_TOPIC_EXCEPTION/)
+})
+
+test('of a request for very many topics, the first refusals are looked at', () => {
+  let looked = 0
+  const topics = Array.from({ length: 10_000 }, (_, i) => ({
+    name: `t${i}`,
+    get errorCode() {
+      looked++
+      return 29
+    },
+  }))
+  const logger = new MemoryLogger()
+  new RefusalLog({ logger, clock: new FakeTime() }).note('Metadata', client, { topics })
+  assert.match(logger.lines[0]!.message, /"t0"/)
+  assert.ok(looked <= 1000, `${looked}`)
+})
+
+test('the names that a client chooses are cut', () => {
+  const logger = new MemoryLogger()
+  const named = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
+  named.clientId = 'c'.repeat(32_000)
+  const topics = [{ name: '\x01'.repeat(32_000), errorCode: 29 }]
+  new RefusalLog({ logger, clock: new FakeTime() }).note('Metadata', named, { topics })
+  assert.ok(JSON.stringify(logger.lines).length < 1000)
+})
+
+test('beyond the limit refusals are counted, and the count is logged later', () => {
+  const logger = new MemoryLogger()
+  const time = new FakeTime()
+  const log = new RefusalLog({ logger, clock: time })
+  for (let i = 0; i < LINES_MAX + 5; i++) log.note('Produce', client, { errorCode: 3 })
+  assert.equal(logger.lines.length, LINES_MAX)
+  time.advance(1000)
+  log.note('Produce', client, { errorCode: 3 })
+  const messages = logger.lines.slice(LINES_MAX).map(({ message }) => message)
+  assert.deepEqual(messages, ['5 more refused requests were not logged', 'Refused Produce: UNKNOWN_TOPIC_OR_PARTITION'])
+})
+
+test('a client that has authenticated is named', () => {
+  const logger = new MemoryLogger()
+  const alice = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
+  alice.principal = 'User:alice'
+  new RefusalLog({ logger, clock: new FakeTime() }).note('CreateTopics', alice, {
+    topics: [{ name: 'a', errorCode: 29 }],
+  })
+  assert.match(JSON.stringify(logger.lines), /TOPIC_AUTHORIZATION_FAILED.*User:alice/)
+})

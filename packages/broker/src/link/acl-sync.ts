@@ -1,0 +1,85 @@
+/** Copies and compares the ACLs and quotas of a link's source. Adds what is new there. What is removed or changed there stays here. */
+
+import type { Client } from '@ottla/client'
+import { type AdminOptions, alterQuotas, createAcls, hasError, listAcls, listQuotas } from '@ottla/client/admin'
+import type { Acl } from '@ottla/protocol'
+import { canApply } from '../security/acl-authorizer.ts'
+import { type ComparedClusters, WAIT } from './compared-clusters.ts'
+
+type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
+
+/** The ACLs of a cluster, its users and its tokens are those of its own operators. */
+const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
+
+/** This cluster rejects an ACL that can apply to no client, and the source may have some. */
+function isWanted(acl: Acl): boolean {
+  return OF_APPLICATIONS.has(acl.resourceType) && canApply(acl)
+}
+
+/** Null if the cluster has no authorizer. */
+async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | null> {
+  return await listAcls(client, {}, options).catch((error: unknown) => {
+    if (hasError(error, 'SECURITY_DISABLED')) return null
+    throw error
+  })
+}
+
+function without(acls: readonly Acl[], others: readonly Acl[]): Acl[] {
+  const known = new Set(others.map(aclText))
+  return acls.filter((acl) => isWanted(acl) && !known.has(aclText(acl)))
+}
+
+function aclText({ permission, principal, host, operation, resourceType, patternType, resourceName }: Acl): string {
+  return `${permission} ${principal} from ${host} to ${operation} ${resourceType} "${resourceName}" (${patternType})`
+}
+
+export async function bringAcls({ source, own, bounds }: Clusters): Promise<void> {
+  const missing = without((await aclsOf(source, bounds)) ?? [], (await aclsOf(own, bounds)) ?? [])
+  if (missing.length === 0) return
+  const rejected = (await createAcls(own, missing, bounds)).find(({ error }) => error !== null)
+  if (rejected !== undefined) throw rejected.error
+}
+
+export async function compareAcls({ source, own, bounds, differences }: ComparedClusters): Promise<void> {
+  const theirs = (await aclsOf(source, bounds)) ?? []
+  const ours = await aclsOf(own, bounds)
+  const [status, remedy] =
+    ours === null
+      ? (['different', 'Set authorizer.class.name on the brokers here'] as const)
+      : (['pending', WAIT] as const)
+  for (const acl of without(theirs, ours ?? [])) {
+    differences.add('acls', { status, reason: `An ACL is missing here: ${aclText(acl)}`, remedy })
+  }
+  for (const acl of without(ours ?? [], theirs)) {
+    const reason = `An ACL exists only here: ${aclText(acl)}`
+    differences.add('acls', { status: 'note', reason, remedy: 'Remove it if it was removed in the source' })
+  }
+}
+
+/** Each entity of the source, with its limits here if it has any. */
+async function pairedQuotas({ source, own, bounds }: Clusters) {
+  const theirs = await listQuotas(source, {}, bounds)
+  // The order of an entity's parts differs between brokers.
+  const textOf = (entity: object): string => JSON.stringify(entity, Object.keys(entity).sort())
+  const ours = new Map((await listQuotas(own, {}, bounds)).map(({ entity, values }) => [textOf(entity), values]))
+  return theirs.map((quotas) => ({ ...quotas, text: textOf(quotas.entity), here: ours.get(textOf(quotas.entity)) }))
+}
+
+export async function bringQuotas(clusters: Clusters): Promise<void> {
+  const missing = (await pairedQuotas(clusters)).filter(({ here }) => here === undefined)
+  if (missing.length === 0) return
+  const changes = missing.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))
+  const rejected = (await alterQuotas(clusters.own, changes, clusters.bounds)).find((error) => error !== null)
+  if (rejected != null) throw rejected
+}
+
+export async function compareQuotas(clusters: ComparedClusters): Promise<void> {
+  for (const { text, values, here } of await pairedQuotas(clusters)) {
+    for (const [name, value] of values.entries().filter(([key, limit]) => here?.get(key) !== limit)) {
+      const reason = `${name} of ${text} is ${value} in the source and ${here?.get(name) ?? 'not set'} here`
+      const [status, remedy] =
+        here === undefined ? (['pending', WAIT] as const) : (['different', 'Set it here (ottla quota)'] as const)
+      clusters.differences.add('quotas', { status, reason, remedy })
+    }
+  }
+}

@@ -1,0 +1,139 @@
+/** What a link does for the whole cluster when a part of it fails, or when the controller changes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  alterGroupOffsets,
+  createTopics,
+  deleteTopics,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listGroupOffsets,
+  listTopics,
+} from '@ottla/client/admin'
+import { fakeCluster, settled } from '@ottla/client/testing/fake-broker.ts'
+import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
+import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
+import { OwnGroups } from './link-settings.ts'
+import { MirroredOffsets } from './mirrored-offsets.ts'
+
+const PLACE = { topic: 'orders', partition: 0 }
+const MIRROR = {
+  ...PLACE,
+  link: LINK.name,
+  state: 'copying',
+  endOffset: 3,
+  sourceOffset: 3,
+  behindMs: 0,
+  error: null,
+} as const
+const ALL_GROUPS = {
+  link: LINK.name,
+  isWanted: () => true,
+  ownGroups: () => new OwnGroups(new Map()),
+  signal: new AbortController().signal,
+}
+
+test('a topic or group that is refused holds up no other, and is logged once', async () => {
+  await using clusters = await LinkedClusters.start({}, { 'offset.metadata.max.bytes': '3' })
+  const { there, here, own } = clusters
+  await clusters.until(createTopics(there, [{ name: 'orders' }, { name: 'a.b' }]))
+  await clusters.until(createTopics(here, [{ name: 'a_b' }]))
+  await produce(clusters, there, ['a'])
+  const long = [{ ...PLACE, offset: 1, metadata: 'long' }]
+  await clusters.until(alterGroupOffsets(there, 'a group before the other', { offsets: long }))
+  await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...PLACE, offset: 1 }] }))
+  await clusters.link('*')
+  await clusters.reach(isCaughtUp(1))
+  await clusters.time.run(10_000)
+  assert.equal((await clusters.until(listGroupOffsets(here, 'bills')))[0]?.offset, 1)
+  const warnings = own.logger.lines
+    .filter(({ level, fields }) => level === 'warn' && fields.link === LINK.name)
+    .map(({ message }) => message)
+  const expected = ['Cannot copy topic "a.b"', 'Cannot copy the offsets of group "a group before the other"']
+  assert.deepEqual(warnings, expected)
+  await clusters.set({ type: 'topic', name: 'orders' }, { 'mirror.promote': 'caught-up' })
+  await clusters.reach((mirrors) => mirrors.length === 0)
+})
+
+test('a former controller does not take the offsets of the next one for those of a group that works here', async () => {
+  await using clusters = await LinkedClusters.start()
+  const { there, here } = clusters
+  await clusters.until(createTopics(there, [{ name: 'orders' }]))
+  await clusters.until(createTopics(here, [{ name: 'orders' }]))
+  await produce(clusters, there, ['a', 'b', 'c'])
+  await produce(clusters, here, ['a', 'b', 'c'])
+  // Its offsets are brought by the test.
+  await clusters.link('none', { groups: 'none' })
+  let controller = 1
+  const [first, second] = [1, 2].map((id) => {
+    const isController = () => controller === id
+    return new MirroredOffsets({ ...ALL_GROUPS, source: there, own: here, isController })
+  })
+  const bring = async (offset: number, offsets: MirroredOffsets) => {
+    await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...PLACE, offset }] }))
+    await clusters.until(offsets.bring([MIRROR]))
+  }
+  await bring(1, first!)
+  controller = 2
+  await bring(2, second!)
+  await bring(3, first!)
+  const [described] = await clusters.until(describeConfigs(here, [LINK]))
+  assert.equal(described!.entries.find(({ name }) => name === 'own.groups')?.value, undefined)
+})
+
+test('a link that is deleted while it finds a topic leaves no mirror behind', async () => {
+  await using clusters = await LinkedClusters.start()
+  const { there, here } = clusters
+  await clusters.link('orders')
+  await clusters.time.run(3000)
+  await clusters.until(createTopics(there, [{ name: 'orders' }]))
+  const changes = ['bootstrap.servers', 'topics', 'interval.ms'].map((name) => {
+    return { name, operation: 'delete', value: null } as const
+  })
+  await clusters.until(incrementalAlterConfigs(here, [{ resource: LINK, changes }]))
+  await clusters.time.run(5000)
+  assert.deepEqual(await clusters.until(listTopics(here)), [])
+})
+
+test('the coordinator of a group is looked up once, and the groups that work here once in each round', async () => {
+  const { broker, open, time } = await fakeCluster()
+  broker.on(ListGroups, () => ({
+    errorCode: 0,
+    groups: ['bills', 'stock'].map((groupId) => ({ groupId, protocolType: 'consumer' })),
+  }))
+  broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
+    coordinators: coordinatorKeys.map((key) => ({ key, nodeId: 1, host: 'broker', port: 9092, errorCode: 0 })),
+  }))
+  const committed = { partitionIndex: 0, committedOffset: 3, metadata: '', errorCode: 0 }
+  broker.on(OffsetFetch, () => ({
+    groups: [{ groupId: 'bills', topics: [{ name: 'orders', partitions: [committed] }] }],
+  }))
+  const client = await open()
+  let questions = 0
+  const ownGroups = () => {
+    questions++
+    return new OwnGroups(new Map())
+  }
+  const clusters = { source: client, own: client, isController: () => true }
+  const offsets = new MirroredOffsets({ ...ALL_GROUPS, ...clusters, ownGroups })
+  for (let rounds = 0; rounds < 3; rounds++) await settled(time, offsets.bring([MIRROR]), 1000)
+  assert.deepEqual([broker.count(OffsetFetch), broker.count(FindCoordinator), questions], [12, 4, 3])
+})
+
+test('a mirror whose source topic is gone is shown as failed, also while it tries again', async () => {
+  await using clusters = await LinkedClusters.start()
+  const { there } = clusters
+  await clusters.until(createTopics(there, [{ name: 'orders' }]))
+  await produce(clusters, there, ['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  await clusters.until(deleteTopics(there, ['orders']))
+  await clusters.time.run(60_000)
+  for (let looks = 0; looks < 10; looks++) {
+    const [mirror] = await clusters.mirrors()
+    assert.deepEqual([mirror!.state, typeof mirror!.error], ['failed', 'string'])
+    await clusters.time.run(5000)
+  }
+})

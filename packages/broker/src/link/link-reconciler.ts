@@ -1,0 +1,243 @@
+/**
+ * What a link does for the whole cluster, on the broker that is the controller: makes the mirror topics, follows their partitions and
+ * settings, brings the offsets of groups, and lets topics take records when their copies have ended.
+ *
+ * It is a client of both clusters and remembers nothing that it cannot ask for again. So another controller can continue at any point.
+ */
+import { forEachAtOnce, Notifier } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Client } from '@ottla/client'
+import {
+  createPartitions,
+  createTopics,
+  describeConfigs,
+  describeMirrors,
+  incrementalAlterConfigs,
+  listOffsets,
+  listTopics,
+  matchesAny,
+  type TopicDescription,
+} from '@ottla/client/admin'
+import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import { bringAcls, bringQuotas } from './acl-sync.ts'
+import { LinkFailures } from './link-failures.ts'
+import { type LinkSettings, OwnGroups } from './link-settings.ts'
+import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
+import { MirroredOffsets } from './mirrored-offsets.ts'
+
+export interface LinkUpkeepOptions {
+  readonly link: string
+  readonly settings: LinkSettings
+  readonly source: Client
+  readonly own: Client
+  readonly image: () => MetadataImage
+  readonly isController: () => boolean
+  readonly logger: Logger
+}
+
+/** Between two comparisons of the settings of a topic: a cluster may have thousands. */
+const COMPARE_MS = 30_000
+/** Between two looks at what is promoted: producers wait for it. */
+const PROMOTING_MS = 200
+const TIMEOUT_MS = 30_000
+
+export class LinkUpkeep implements AsyncDisposable {
+  readonly #options: LinkUpkeepOptions
+  readonly #stop = new AbortController()
+  readonly #running: Promise<unknown>
+  readonly #offsets: MirroredOffsets
+  /** When the settings of a topic were last compared. */
+  readonly #comparedMs = new Map<string, number>()
+  readonly #failures: LinkFailures
+  readonly #wakeUps = new Notifier()
+  #isWoken = false
+  #known: { readonly topicsById: MetadataImage['topicsById']; readonly asked: readonly TopicImage[] } | null = null
+
+  constructor(options: LinkUpkeepOptions) {
+    this.#options = options
+    const { settings, image, link } = options
+    this.#failures = new LinkFailures(options)
+    this.#offsets = new MirroredOffsets({
+      ...options,
+      isWanted: (groupId) => matchesAny(settings.groups, groupId),
+      ownGroups: () => new OwnGroups(dynamicConfig(image(), 'link', link).values),
+      signal: this.#stop.signal,
+    })
+    // The source may be unavailable, which must not block a promotion.
+    this.#running = Promise.all([this.#keepFollowing(), this.#keepPromoting()])
+  }
+
+  /** Starts a round now, which also compares the settings of these topics. */
+  wake(topics: readonly string[]): void {
+    for (const name of topics) this.#comparedMs.delete(name)
+    this.#isWoken = true
+    this.#wakeUps.notifyAll()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort(new Error('The link is closed'))
+    await this.#running
+    this.#failures[Symbol.dispose]()
+  }
+
+  async #keepFollowing(): Promise<void> {
+    const { signal } = this.#stop
+    const { own, settings } = this.#options
+    while (!signal.aborted) {
+      this.#isWoken = false
+      await this.#attempt('source', 'Cannot list the topics of the source', async () => await this.#follow())
+      if (this.#isWoken) continue
+      const timer = own.ports.timers.after(settings.intervalMs, () => this.#wakeUps.notifyAll())
+      await this.#wakeUps.wait({ signal }).catch(() => undefined)
+      timer.cancel()
+    }
+  }
+
+  async #keepPromoting(): Promise<void> {
+    const { signal } = this.#stop
+    while (!signal.aborted) {
+      await this.#attempt('promotion', 'Cannot promote mirrors', async () => await this.#promote())
+      await this.#options.own.ports.timers.sleep(PROMOTING_MS, { signal }).catch(() => undefined)
+    }
+  }
+
+  /** Reports the failure of a step, and its recovery. The next round retries. */
+  async #attempt(subject: string, message: string, step: () => Promise<void>): Promise<void> {
+    try {
+      await step()
+      this.#failures.recovered(subject)
+    } catch (error) {
+      if (!this.#stop.signal.aborted) this.#failures.failed(subject, message, error)
+    }
+  }
+
+  /** The topics that an operator promotes. */
+  get #asked(): readonly TopicImage[] {
+    const { topicsById } = this.#options.image()
+    if (this.#known?.topicsById !== topicsById) {
+      const asked = topicsById.values().filter((topic) => topic.configs.has('mirror.promote') && this.#isOurs(topic))
+      this.#known = { topicsById, asked: [...asked] }
+    }
+    return this.#known.asked
+  }
+
+  async #follow(): Promise<void> {
+    const { source, settings, own, image } = this.#options
+    const { signal } = this.#stop
+    const wanted = (await listTopics(source, { signal })).filter(({ name, isInternal, error }) => {
+      const mirror = image().topicsByName.get(name)
+      return error === null && !isInternal && (matchesAny(settings.topics, name) || (mirror && this.#isOurs(mirror)))
+    })
+    const names = new Set(wanted.map(({ name }) => name))
+    for (const name of this.#comparedMs.keys()) if (!names.has(name)) this.#comparedMs.delete(name)
+    this.#failures.retain((subject) => !subject.startsWith('topic:') || names.has(subject.slice('topic:'.length)))
+    const follow = (topic: TopicDescription) =>
+      this.#attempt(`topic:${topic.name}`, `Cannot copy topic "${topic.name}"`, () => this.#followTopic(topic))
+    await forEachAtOnce(wanted, follow, { signal })
+    await this.#attempt('groups', 'Cannot copy the offsets of groups', async () => await this.#followGroups())
+    const clusters = { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal } }
+    if (settings.acls) await this.#attempt('acls', 'Cannot copy the ACLs', async () => await bringAcls(clusters))
+    if (settings.quotas)
+      await this.#attempt('quotas', 'Cannot copy the quotas', async () => await bringQuotas(clusters))
+  }
+
+  async #followGroups(): Promise<void> {
+    const { own, link } = this.#options
+    const rejected = await this.#offsets.bring(await describeMirrors(own, { link, signal: this.#stop.signal }))
+    this.#failures.retain((subject) => !subject.startsWith('group:') || rejected.has(subject.slice('group:'.length)))
+    for (const [groupId, error] of rejected) {
+      this.#failures.failed(`group:${groupId}`, `Cannot copy the offsets of group "${groupId}"`, error)
+    }
+  }
+
+  async #followTopic(topic: TopicDescription): Promise<void> {
+    const { own, image } = this.#options
+    const ours = image().topicsByName.get(topic.name)
+    const nowMs = own.ports.clock.monotonicMs()
+    const isComplete = ours?.partitions.length === topic.partitions.length
+    if (isComplete && nowMs < (this.#comparedMs.get(topic.name) ?? Number.NEGATIVE_INFINITY) + COMPARE_MS) return
+    this.#comparedMs.set(topic.name, nowMs)
+    try {
+      if (ours === undefined || this.#isOurs(ours)) await this.#reconcile(topic, ours)
+      else await this.#checkPromoted(topic.name)
+    } catch (error) {
+      this.#comparedMs.delete(topic.name)
+      throw error
+    }
+  }
+
+  /** A promotion ends each log with a batch, so an empty topic was created here. */
+  async #checkPromoted(topic: string): Promise<void> {
+    const query = { topic, partition: 0, at: 'end' } as const
+    const [end] = await listOffsets(this.#options.own, [query], { signal: this.#stop.signal })
+    if (end!.offset === 0) throw new Error('A topic of this name was created here. Delete it, and the link copies it')
+  }
+
+  async #reconcile(topic: TopicDescription, mirror: TopicImage | undefined): Promise<void> {
+    const { source, own, link, logger } = this.#options
+    const { signal } = this.#stop
+    const resource = { type: 'topic', name: topic.name } as const
+    const { values, adjustments } = mirrorSettings(only(await describeConfigs(source, [resource], { signal })).entries)
+    if (mirror === undefined) {
+      only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
+      const fields = { link, topic: topic.name, adjustments }
+      if (adjustments.length > 0) logger.info('Created a mirror with adjusted settings', fields)
+      return
+    }
+    if (mirror.configs.has('mirror.promote') || !isSameTopic(mirror, topic)) return
+    if (topic.partitions.length > mirror.partitions.length) {
+      only(await createPartitions(own, [{ name: topic.name, total: topic.partitions.length }], { signal }))
+    }
+    const changes = settingChanges(mirror.configs, values)
+    if (changes.length > 0) only(await incrementalAlterConfigs(own, [{ resource, changes }], { signal }))
+  }
+
+  #isOurs({ configs }: TopicImage): boolean {
+    return configs.get('mirror.link') === this.#options.link
+  }
+
+  /** Lets a topic take records as soon as the copies of all its partitions have ended. */
+  async #promote(): Promise<void> {
+    if (this.#asked.length === 0) return
+    const { own, link } = this.#options
+    const { signal } = this.#stop
+    const mirrors = await describeMirrors(own, { link, signal })
+    const byTopic = Map.groupBy(mirrors, ({ topic }) => topic)
+    const ended = this.#asked.filter(({ name, partitions }) => {
+      const copies = (byTopic.get(name) ?? []).filter(({ state }) => state === 'ended')
+      // While a partition moves, two brokers can tell of it.
+      return new Set(copies.map(({ partition }) => partition)).size === partitions.length
+    })
+    const [forced, caughtUp] = [true, false].map((isNow) =>
+      ended.filter(({ configs }) => (configs.get('mirror.promote') === 'now') === isNow),
+    )
+    // The source may be gone: nothing is asked there for these.
+    await this.#release(forced!)
+    // Groups have committed since the last look.
+    await this.#offsets.bring(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))
+    await this.#release(caughtUp!)
+  }
+
+  /** The topics take records from now on. */
+  async #release(topics: readonly TopicImage[]): Promise<void> {
+    const { own, logger, link } = this.#options
+    const { signal } = this.#stop
+    let failure: Error | null = null
+    for (const { name } of topics) {
+      const changes = ['mirror.link', 'mirror.promote', 'mirror.source.id'].map((setting) => {
+        return { name: setting, operation: 'delete', value: null } as const
+      })
+      const resource = { type: 'topic', name } as const
+      const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
+      if (altered!.error === null) logger.info('Promoted a mirror: the topic accepts writes', { link, topic: name })
+      failure ??= altered!.error
+    }
+    if (failure !== null) throw failure
+  }
+}
+
+/** The outcome of a request for one thing. Throws its error. */
+function only<Outcome extends { readonly error: Error | null }>([outcome]: readonly Outcome[]): Outcome {
+  if (outcome!.error !== null) throw outcome!.error
+  return outcome!
+}

@@ -1,0 +1,223 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NodeNetwork } from '@ottla/base/network'
+import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { securedNetwork } from '@ottla/base/tls'
+import { errorName } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import type { DescribedMirror } from '../link/links.ts'
+import { batchOf, produceRequest } from '../testing/broker-fixture.ts'
+import { httpGet, memoryBroker } from '../testing/memory-broker.ts'
+import { RawClient } from '../testing/raw-client.ts'
+import { mirrorMetrics } from './metrics.ts'
+
+const SAMPLE =
+  /^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-zA-Z_][a-zA-Z0-9_]*="(?:[^"\\\n]|\\["\\n])*",?)*)\})? (-?[0-9.e+-]+|NaN|[+-]Inf)$/
+
+/** Every sample by its name and labels; fails on a line that Prometheus could not read. */
+function parse(text: string): Map<string, number> {
+  assert.ok(text.endsWith('\n'))
+  const types = new Map<string, string>()
+  const samples = new Map<string, number>()
+  for (const line of text.slice(0, -1).split('\n')) {
+    const comment = /^# (HELP|TYPE) (\S+) (.+)$/.exec(line)
+    if (comment) {
+      const [, kind, name, rest] = comment
+      if (kind === 'TYPE') {
+        assert.equal(types.has(name!), false, `${name} has one type`)
+        types.set(name!, rest!)
+      }
+      continue
+    }
+    const sample = SAMPLE.exec(line)
+    assert.ok(sample, `Cannot read "${line}"`)
+    const [, name, labels, value] = sample
+    const family = name!.replace(/_(sum|count|bucket)$/, '')
+    assert.ok(types.has(name!) || ['summary', 'histogram'].includes(types.get(family)!), `${name} has a type`)
+    const key = labels ? `${name}{${labels}}` : name!
+    assert.equal(samples.has(key), false, `${key} is there once`)
+    samples.set(key, Number(value))
+  }
+  return samples
+}
+
+async function open(settings: Readonly<Record<string, string>> = {}) {
+  const broker = await memoryBroker({ http: { host: '127.0.0.1', port: 0 }, settings })
+  const get = (path: string) => httpGet(broker.httpPort!, path)
+  return { broker, get, [Symbol.asyncDispose]: () => broker[Symbol.asyncDispose]() }
+}
+
+test('the metrics are Prometheus text, and count what clients did', async () => {
+  await using opened = await open()
+  using client = await RawClient.connect(opened.broker.port)
+  await client.ask(ApiVersions, 3, { clientSoftwareName: 'test', clientSoftwareVersion: '1' })
+  for (let i = 0; i < 3; i++) await client.ask(Produce, 12, produceRequest(batchOf()))
+  await client.ask(Produce, 12, produceRequest(null))
+  const { status, contentType, body } = await opened.get('/metrics')
+  assert.deepEqual([status, contentType], [200, 'text/plain; version=0.0.4'])
+  const samples = parse(body)
+  assert.equal(samples.get('ottla_requests_total{api="Produce"}'), 4)
+  assert.equal(samples.get('ottla_request_failures_total{api="Produce"}'), 1)
+  assert.equal(samples.get('ottla_request_latency_milliseconds_count{api="Produce"}'), 4)
+  assert.equal(samples.get('ottla_requests_total{api="Fetch"}'), 0)
+  assert.equal(samples.get('ottla_connections'), 1)
+  assert.equal(samples.get('ottla_budget_used_bytes{share="request frames"}'), 0)
+  assert.equal(samples.get('ottla_budget_used_bytes{share="replies"}'), 0)
+  assert.equal(samples.get('ottla_log_deleted_segments_total{reason="start_offset"}'), 0)
+  assert.equal(samples.get('ottla_log_deleted_bytes_total'), 0)
+  assert.equal(samples.get('ottla_log_removals_waiting'), 0)
+  assert.ok(samples.get('process_resident_memory_bytes')! > 1_000_000)
+})
+
+test('logins, refused connections and clients that wait for their quotas are counted', async () => {
+  await using opened = await open({
+    'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
+    'sasl.enabled.mechanisms': 'PLAIN',
+    'listener.name.plaintext.plain.sasl.jaas.config': 'a.PlainLoginModule required user_alice="alice-secret";',
+    'connection.failed.authentication.delay.ms': '0',
+    'max.connections.per.ip': '3',
+  })
+  const connect = () => RawClient.connect(opened.broker.port)
+  const logIn = async (client: RawClient, password: string): Promise<string> => {
+    await client.ask(SaslHandshake, 1, { mechanism: 'PLAIN' })
+    return errorName(
+      (await client.ask(SaslAuthenticate, 2, { authBytes: Buffer.from(`\0alice\0${password}`) })).errorCode,
+    )
+  }
+  using client = await connect()
+  assert.equal(await logIn(client, 'alice-secret'), 'NONE')
+  using stranger = await connect()
+  using silent = await connect()
+  using fourth = await connect()
+  assert.equal(await fourth.frame(), null)
+  assert.equal(await logIn(stranger, 'guess'), 'SASL_AUTHENTICATION_FAILED')
+  assert.equal(await silent.call(Metadata, 4, { topics: [] }), null, 'It does not even try to log in')
+  const entity = [{ entityType: 'user', entityName: 'alice' }]
+  const ops = [{ key: 'producer_byte_rate', value: 1, remove: false }]
+  await client.ask(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
+  client.send(Produce, 12, produceRequest(batchOf()))
+  assert.ok((await client.receive(Produce, 12))!.throttleTimeMs > 0)
+  const samples = parse((await opened.get('/metrics')).body)
+  assert.equal(samples.get('ottla_logins_total{outcome="accepted"}'), 1)
+  assert.equal(samples.get('ottla_logins_total{outcome="refused"}'), 2)
+  assert.equal(samples.get('ottla_refused_connections_total'), 1)
+  assert.equal(samples.get('ottla_throttled_requests_total{api="Produce"}'), 1)
+})
+
+test('clients with and without a certificate count as logins', async () => {
+  const own = selfSigned('client')
+  await using opened = await open({
+    'listener.security.protocol.map': 'PLAINTEXT:SSL',
+    'ssl.client.auth': 'required',
+    'ssl.keystore.type': 'PEM',
+    'ssl.keystore.key': own.key,
+    'ssl.keystore.certificate.chain': own.chain,
+    'ssl.truststore.type': 'PEM',
+    'ssl.truststore.certificates': own.chain,
+  })
+  const versions = { clientSoftwareName: 'test', clientSoftwareVersion: '1' }
+  for (const identity of [own, null]) {
+    const network = securedNetwork(new NodeNetwork(), testClientTls(own, { identity }))
+    using client = new RawClient(
+      await network.connect({ host: '127.0.0.1', port: opened.broker.port, timeoutMs: 10_000 }),
+    )
+    assert.equal((await client.call(ApiVersions, 3, versions)) !== null, identity !== null)
+  }
+  const samples = parse((await opened.get('/metrics')).body)
+  assert.equal(samples.get('ottla_logins_total{outcome="accepted"}'), 1)
+  assert.equal(samples.get('ottla_logins_total{outcome="refused"}'), 1)
+})
+
+test('topics and groups have the series that dashboards for Kafka ask for, with names as they are', async () => {
+  await using opened = await open()
+  await using client = await RawClient.connect(opened.broker.port)
+  const created = { name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
+  await client.ask(CreateTopics, 7, { topics: [created], timeoutMs: 10_000 })
+  for (let i = 0; i < 2; i++) await client.ask(Produce, 12, produceRequest(batchOf()))
+  const groupId = 'a "quoted\\" name\n'
+  const partitions = [{ partitionIndex: 0, committedOffset: 1 }]
+  const commit = { groupId, generationIdOrMemberEpoch: -1, memberId: '', topics: [{ name: 't', partitions }] }
+  let error = 'COORDINATOR_NOT_AVAILABLE'
+  while (['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'].includes(error)) {
+    await client.ask(FindCoordinator, 4, { keyType: 0, coordinatorKeys: [groupId] })
+    const { topics } = await client.ask(OffsetCommit, 9, commit)
+    error = errorName(topics[0]!.partitions[0]!.errorCode)
+  }
+  assert.equal(error, 'NONE')
+  const samples = parse((await opened.get('/metrics')).body)
+  const name = 'a \\"quoted\\\\\\" name\\n'
+  const place = `consumergroup="${name}",topic="t",partition="0"`
+  assert.equal(samples.get('kafka_topic_partition_current_offset{topic="t",partition="0"}'), 2)
+  assert.equal(samples.get(`kafka_consumergroup_current_offset{${place}}`), 1)
+  assert.equal(samples.get(`kafka_consumergroup_lag{${place}}`), 1)
+  assert.equal(samples.get(`kafka_consumergroup_lag_sum{consumergroup="${name}",topic="t"}`), 1)
+  assert.equal(samples.get(`kafka_consumergroup_members{consumergroup="${name}"}`), 0)
+  assert.ok(samples.get('ottla_topic_bytes_total{topic="t",direction="in"}')! > 0)
+  assert.equal(samples.get('ottla_active_controller'), 1)
+  assert.deepEqual(
+    [...samples].filter(([key]) => key.startsWith('ottla_log_directory_cordoned')).map(([, value]) => value),
+    [0],
+  )
+  assert.equal(samples.get('ottla_request_duration_seconds_bucket{api="Produce",le="+Inf"}'), 2)
+  assert.ok(samples.get('process_cpu_seconds_total')! > 0)
+})
+
+test('the delay of the event loop is a histogram whose buckets add up', async () => {
+  await using opened = await open()
+  const samples = parse((await opened.get('/metrics')).body)
+  const name = 'ottla_event_loop_delay_milliseconds'
+  const counts = [...samples].filter(([key]) => key.startsWith(`${name}_bucket`)).map(([, count]) => count)
+  assert.equal(counts.length, 58)
+  assert.deepEqual(
+    counts,
+    counts.toSorted((a, b) => a - b),
+  )
+  assert.equal(counts.at(-1), samples.get(`${name}_count`))
+  assert.ok(samples.has('ottla_event_loop_delay_since_start_milliseconds{quantile="0.99"}'))
+})
+
+test('the longest turn of the event loop is the one since the last reading', async () => {
+  await using opened = await open()
+  const name = 'ottla_event_loop_turn_max_milliseconds'
+  for (let reading = 0; reading < 2; reading++) {
+    assert.ok(parse((await opened.get('/metrics')).body).get(name)! > 0, 'The turns of the request itself are there')
+  }
+})
+
+test('the HTTP endpoint serves /live, /ready and /metrics', async () => {
+  await using opened = await open()
+  assert.deepEqual((await opened.get('/live')).status, 200)
+  assert.deepEqual((await opened.get('/ready')).status, 200)
+  assert.deepEqual((await opened.get('/nothing')).status, 404)
+})
+
+function mirror(topic: string, fields: { end: number; source: number; behindMs?: number; state?: string }) {
+  const { end: highWatermark, source: sourceOffset, behindMs = 0, state: toldState = 'copying' } = fields
+  const described = { partition: { topicName: topic, highWatermark }, sourceOffset, behindMs, toldState }
+  return { link: 'old', mirror: described } as unknown as DescribedMirror
+}
+
+test('a topic that is copied has its lag in records and time, over all partitions here', () => {
+  const text = mirrorMetrics([
+    mirror('orders', { end: 10, source: 15, behindMs: 2500 }),
+    mirror('orders', { end: 3, source: 4, behindMs: 500, state: 'failed' }),
+    mirror('bills', { end: 0, source: -1, behindMs: -1 }),
+  ])
+  const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
+  assert.deepEqual(lines, [
+    'ottla_mirror_lag_records{link="old",topic="orders"} 6',
+    'ottla_mirror_lag_records{link="old",topic="bills"} 0',
+    'ottla_mirror_lag_seconds{link="old",topic="orders"} 2.5',
+    'ottla_mirror_lag_seconds{link="old",topic="bills"} 0',
+    'ottla_mirror_failed_partitions{link="old",topic="orders"} 1',
+    'ottla_mirror_failed_partitions{link="old",topic="bills"} 0',
+  ])
+})

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Counter } from '@ottla/base'
+import { disklessMetrics } from './remote-metrics.ts'
+
+test('the objects of diskless topics are counted by their outcome, on brokers that have any', () => {
+  const traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
+  traffic.objects.add(3)
+  traffic.failedObjects.add()
+  traffic.bytes.add(900)
+  const sweep = { quarantinedObjects: 2, quarantinedBytes: 50, blockingPartitions: 1 }
+  const lines = disklessMetrics({ writer: { traffic, heldBytes: 7 }, sweep }).split('\n')
+  assert.deepEqual(
+    lines.filter((line) => line !== '' && !line.startsWith('#')),
+    [
+      'ottla_diskless_objects_total{outcome="stored"} 3',
+      'ottla_diskless_objects_total{outcome="failed"} 1',
+      'ottla_diskless_bytes_total 900',
+      'ottla_diskless_waiting_bytes 7',
+      'ottla_diskless_quarantined_objects 2',
+      'ottla_diskless_quarantined_bytes 50',
+      'ottla_diskless_sweep_blocking_partitions 1',
+    ],
+  )
+  assert.equal(disklessMetrics(null), '')
+})

@@ -1,0 +1,144 @@
+/**
+ * The operator's HTTP endpoint: `/live` (the process answers), `/ready` (the broker serves clients: 200, else 503) and
+ * `/metrics`. Its owner may answer other paths. Measures the event loop as long as it is open.
+ */
+
+import { deferred } from '@ottla/base'
+import { type HttpAnswer, type HttpHandler, HttpServer } from '@ottla/base/http'
+import { EventLoopDelay, LongestTurn, processFigures } from '@ottla/base/metrics'
+import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
+import type { ServerTls } from '@ottla/base/tls'
+import { type MetricSources, metricsText } from './metrics.ts'
+import { shareMetrics } from './share-metrics.ts'
+import { TopicMetrics } from './topic-metrics.ts'
+
+const SLICE_MS_MAX = 5
+const PART_LENGTH_MIN = 65_536
+
+export interface AdminOptions {
+  readonly host: string
+  readonly port: number
+  readonly certificates?: () => ServerTls
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly otherPaths?: HttpHandler
+  /** Is added to /metrics. */
+  readonly otherMetrics?: () => Promise<string>
+  readonly isReady: () => boolean
+  readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
+  /** Whether the metrics have a series for each partition. */
+  readonly byPartition: () => boolean
+}
+
+export class AdminServer implements AsyncDisposable {
+  readonly port: number
+  readonly #stack: AsyncDisposableStack
+
+  private constructor(port: number, stack: AsyncDisposableStack) {
+    this.port = port
+    this.#stack = stack
+  }
+
+  static async open(options: AdminOptions): Promise<AdminServer> {
+    await using stack = new AsyncDisposableStack()
+    const loopDelay = stack.use(new EventLoopDelay(options)).delayMs
+    const turns = stack.use(new LongestTurn())
+    const { sources, clock, byPartition } = options
+    const topics = new TopicMetrics({ ...sources, clock, byPartition })
+    const shown = { ...sources, loopDelay, longestTurnMs: () => turns.takeMs(), process: processFigures }
+    const texts = new SlicedTexts(options)
+    const metrics = async function* () {
+      yield* texts.read(allMetrics(shown, topics, byPartition()))
+      if (options.otherMetrics !== undefined) yield await options.otherMetrics()
+    }
+    const { host, port, isReady, certificates, otherPaths = onlyPages } = options
+    const answer: HttpHandler = (request) => {
+      const page = pageOf(request.url.split('?', 1)[0]!, { isReady, metrics })
+      if (page === null) return otherPaths(request)
+      return request.method === 'GET' || request.method === 'HEAD' ? page() : METHOD_NOT_ALLOWED
+    }
+    const server = stack.use(
+      await HttpServer.listen({ host, port, answer, ...(certificates && { tls: certificates }) }),
+    )
+    return new AdminServer(server.port, stack.move())
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack.disposeAsync()
+  }
+}
+
+const METHOD_NOT_ALLOWED = text(405, 'Only GET is served here\n')
+
+function onlyPages({ method }: { readonly method: string }): HttpAnswer {
+  if (method !== 'GET' && method !== 'HEAD') return METHOD_NOT_ALLOWED
+  return text(404, 'There are /live, /ready and /metrics\n')
+}
+
+function pageOf(
+  path: string,
+  { isReady, metrics }: { isReady: () => boolean; metrics: () => AsyncIterable<string> },
+): (() => HttpAnswer) | null {
+  switch (path) {
+    case '/live':
+      return () => text(200, 'live\n')
+    case '/ready':
+      return () => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n'))
+    case '/metrics':
+      return () => ({ status: 200, contentType: 'text/plain; version=0.0.4', body: metrics() })
+    default:
+      return null
+  }
+}
+
+function text(status: number, body: string): HttpAnswer {
+  return { status, contentType: 'text/plain', body }
+}
+
+function* allMetrics(
+  sources: MetricSources,
+  topics: TopicMetrics,
+  byPartition: boolean,
+): Generator<string, void, void> {
+  yield metricsText(sources)
+  yield shareMetrics(sources.late.shareDelivery.made, byPartition)
+  yield* topics.parts()
+  yield* sources.late.clientTelemetry.made?.texts() ?? []
+}
+
+/**
+ * Makes long texts for several readers in short slices. All texts together get one slice in a turn of the event loop: anybody who reaches
+ * the endpoint can ask for many at the same moment.
+ */
+export class SlicedTexts {
+  readonly #clock: Clock
+  readonly #slices: PerTurnQueue
+
+  constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Pick<Timers, 'endOfTurn'> }) {
+    this.#clock = clock
+    this.#slices = new PerTurnQueue({ perTurnMax: 1, timers })
+  }
+
+  async *read(parts: Iterable<string>): AsyncGenerator<string, void, void> {
+    let text = ''
+    let startMs = await this.#slice()
+    for (const part of parts) {
+      text += part
+      if (this.#clock.monotonicMs() - startMs < SLICE_MS_MAX) continue
+      if (text.length > PART_LENGTH_MIN) {
+        yield text
+        text = ''
+      }
+      startMs = await this.#slice()
+    }
+    yield text
+  }
+
+  /** Resolves with the time when the next slice begins. */
+  async #slice(): Promise<number> {
+    const { promise, resolve } = deferred<void>()
+    this.#slices.add(resolve)
+    await promise
+    return this.#clock.monotonicMs()
+  }
+}

@@ -1,0 +1,109 @@
+/** The metrics of share groups, of the partitions that this broker leads and that a consumer reads. The help has Kafka's names. */
+import type { Histogram } from '@ottla/base'
+import { counter, gauge, head, histogramLines, type Sample } from '@ottla/base/metrics'
+import type { ShareDelivery } from '../share-partition/share-delivery.ts'
+import type { SharePartition } from '../share-partition/share-partition.ts'
+
+const MS_PER_S = 1000
+/** Powers of two, from a millisecond to half a minute. */
+const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
+/** Powers of two, up to more records than a partition can have in flight. */
+const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
+const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
+
+/** Null on a broker that no share consumer has asked yet. */
+export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
+  if (delivery === null) return ''
+  const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters
+  const { rangeRecords, fetchedShare, readShare, deletedUnfinished, stalls, lockLimits, indexCoarsenings } =
+    delivery.counters
+  return [
+    gauge('ottla_share_sessions', 'ShareSessionsCount', delivery.sessions.count),
+    gauge('ottla_share_records', 'InFlightMessageCount, by state', recordsOf(delivery, byPartition)),
+    gauge('ottla_share_batches', 'InFlightBatchCount', batchesOf(delivery, byPartition)),
+    counter(
+      'ottla_share_acknowledgements_total',
+      'RecordAcknowledgementsPerSec',
+      Object.entries(acknowledged).map(([type, count]) => [{ type }, count]),
+    ),
+    counter('ottla_share_lock_timeouts_total', 'AcquisitionLockTimeoutPerSec', lockTimeouts),
+    counter(
+      'ottla_share_deleted_records_total',
+      'Records that were deleted before they were finished',
+      deletedUnfinished,
+    ),
+    counter(
+      'ottla_share_stalls_total',
+      'Times that a partition reached the bound on scattered unfinished records',
+      stalls,
+    ),
+    counter('ottla_share_lock_limits_total', 'Times that a partition reached its limit of record locks', lockLimits),
+    counter(
+      'ottla_share_index_coarsenings_total',
+      'Times that a full index of delayed records merged its ranges',
+      indexCoarsenings,
+    ),
+    counter(
+      'ottla_share_dead_letters_total',
+      'DeadLetterQueueRecordCount, and records that could not be written',
+      Object.entries(deadLetters).map(([outcome, count]) => [{ outcome }, count]),
+    ),
+    times('ottla_share_load_seconds', 'PartitionLoadTimeMs', loadMs),
+    times('ottla_share_read_seconds', 'FetchLockTimeMs', readMs),
+    values('ottla_share_read_ratio', 'FetchLockRatio', { histogram: readShare, bounds: BOUNDS_SHARE }),
+    times('ottla_share_acquire_seconds', 'TopicPartitionsAcquireTimeMs', acquireMs),
+    values('ottla_share_batch_records', 'InFlightBatchMessageCount', {
+      histogram: rangeRecords,
+      bounds: BOUNDS_RECORDS,
+    }),
+    values('ottla_share_fetched_partitions_ratio', 'RequestTopicPartitionsFetchRatio', {
+      histogram: fetchedShare,
+      bounds: BOUNDS_SHARE,
+    }),
+  ].join('')
+}
+
+function times(name: string, help: string, histogram: Histogram): string {
+  return values(name, help, { histogram, bounds: BOUNDS_MS, scale: 1 / MS_PER_S })
+}
+
+function values(name: string, help: string, shown: Parameters<typeof histogramLines>[2]): string {
+  return head(name, 'histogram', help) + histogramLines(name, {}, shown)
+}
+
+function recordsOf(delivery: ShareDelivery, byPartition: boolean): Sample[] {
+  return sumsOf(delivery, byPartition, ({ counts }) => ({ ...counts })).flatMap(([labels, counts]) =>
+    Object.entries(counts).map(([state, count]): Sample => [{ ...labels, state }, count]),
+  )
+}
+
+function batchesOf(delivery: ShareDelivery, byPartition: boolean): Sample[] {
+  return sumsOf(delivery, byPartition, ({ spansInFlight }) => ({ spansInFlight })).map(
+    ([labels, { spansInFlight }]): Sample => [labels, spansInFlight!],
+  )
+}
+
+type Labels = Sample[0]
+type Counts = Readonly<Record<string, number>>
+
+/** Adds the counts of the partitions of a topic up, unless each partition has its own line. */
+function sumsOf(
+  { partitions }: ShareDelivery,
+  byPartition: boolean,
+  countsOf: (partition: SharePartition) => Counts,
+): (readonly [Labels, Counts])[] {
+  const sums = new Map<string, readonly [Labels, Counts]>()
+  for (const one of partitions.all()) {
+    const { id, partition } = one
+    const labels = {
+      group: id.groupId,
+      topic: partition.topicName,
+      ...(byPartition && { partition: String(partition.index) }),
+    }
+    const key = JSON.stringify(labels)
+    const before = sums.get(key)?.[1] ?? {}
+    const counts = Object.entries(countsOf(one)).map(([name, count]) => [name, count + (before[name] ?? 0)] as const)
+    sums.set(key, [labels, Object.fromEntries(counts)])
+  }
+  return [...sums.values()]
+}

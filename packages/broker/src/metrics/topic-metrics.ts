@@ -1,0 +1,194 @@
+/**
+ * The metrics of topics and groups. Offsets and lag have the names that kafka_exporter gives them, so its dashboards and alerts work.
+ *
+ * A group's lag is known where its coordinator has a replica of the partition. Elsewhere Prometheus can compute it from the two
+ * offsets.
+ *
+ * There may be tens of thousands of series, so the text is made in short parts, between which requests of clients are served.
+ */
+import { escaped, head } from '@ottla/base/metrics'
+import type { Clock } from '@ottla/base/time'
+import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { Partitions } from '../partition/partitions.ts'
+
+/** Of each partition. The older they are, the further they lie apart. */
+const ENDS_MAX = 64
+
+export interface TopicMetricsOptions {
+  readonly partitions: Partitions
+  readonly groups: GroupCoordinator
+  readonly clock: Clock
+  /** Whether there is a series for each partition. */
+  readonly byPartition: () => boolean
+}
+
+/** The partitions of a topic that this broker has, by index. */
+type Held = ReadonlyMap<string, readonly Partition[]>
+
+/** What a group has committed for a topic. */
+interface TopicLag {
+  /** `consumergroup="…",topic="…"` */
+  readonly labels: string
+  readonly offsets: readonly (readonly [index: number, committed: number, lag: number | null])[]
+  /** Null if this broker has no replica of the topic. */
+  readonly sum: number | null
+  readonly waitingSeconds: number
+}
+
+interface GroupLag {
+  /** `consumergroup="…"` */
+  readonly labels: string
+  readonly members: number
+  readonly topics: readonly TopicLag[]
+}
+
+export class TopicMetrics {
+  readonly #options: TopicMetricsOptions
+  readonly #ages = new LagAges<Partition>()
+
+  constructor(options: TopicMetricsOptions) {
+    this.#options = options
+  }
+
+  /** Each part takes a moment only. */
+  *parts(): Generator<string, void, void> {
+    const held = Map.groupBy(this.#options.partitions.all(), ({ topicName }) => topicName)
+    yield ''
+    yield* this.#topics(held)
+    yield* this.#groups(held)
+  }
+
+  *#topics(held: Held): Generator<string, void, void> {
+    yield head('ottla_topic_bytes_total', 'counter', 'BytesInPerSec and BytesOutPerSec: of producers, to consumers')
+    for (const [topic, partitions] of held) {
+      const [bytesIn, bytesOut] = [
+        sum(partitions, ({ traffic }) => traffic.inBytes),
+        sum(partitions, ({ traffic }) => traffic.outBytes),
+      ]
+      const line = (direction: string, value: number): string =>
+        `ottla_topic_bytes_total{topic="${topic}",direction="${direction}"} ${value}\n`
+      yield line('in', bytesIn) + line('out', bytesOut)
+    }
+    if (!this.#options.byPartition()) return
+    const name = 'kafka_topic_partition_current_offset'
+    yield head(name, 'gauge', 'End offset of a partition that this broker leads')
+    for (const [topic, partitions] of held) {
+      const led = partitions.filter(({ isLeader }) => isLeader)
+      yield led.map((one) => `${name}{topic="${topic}",partition="${one.index}"} ${one.highWatermark}\n`).join('')
+    }
+  }
+
+  *#groups(held: Held): Generator<string, void, void> {
+    const groups: GroupLag[] = []
+    for (const { groupId, members, offsets } of this.#options.groups.progress()) {
+      const labels = `consumergroup="${escaped(groupId)}"`
+      const topics = Array.from(offsets, ([topic, committed]) => {
+        return this.#topicLag(`${labels},topic="${topic}"`, committed, held.get(topic) ?? [])
+      })
+      groups.push({ labels, members, topics })
+      yield ''
+    }
+    yield* series('kafka_consumergroup_members', 'Members of a group', groups, ({ labels, members }) => [
+      [labels, members],
+    ])
+    yield* series('kafka_consumergroup_lag_sum', 'Records of a topic that are not committed', groups, ({ topics }) =>
+      topics.flatMap(({ labels, sum: lag }) => (lag === null ? [] : [[labels, lag]])),
+    )
+    yield* series(
+      'ottla_group_lag_seconds',
+      'How long the oldest record waits that is not committed',
+      groups,
+      (group) => {
+        const known = group.topics.filter((topic) => topic.sum !== null)
+        return known.length === 0
+          ? []
+          : [[group.labels, Math.max(...known.map(({ waitingSeconds }) => waitingSeconds))]]
+      },
+    )
+    if (!this.#options.byPartition()) return
+    const topics = groups.flatMap((group) => group.topics)
+    yield* series('kafka_consumergroup_current_offset', 'Committed offset', topics, ({ labels, offsets }) =>
+      offsets.map(([index, committed]) => [`${labels},partition="${index}"`, committed]),
+    )
+    yield* series('kafka_consumergroup_lag', 'Records that are not committed', topics, ({ labels, offsets }) =>
+      offsets.flatMap(([index, , lag]) => (lag === null ? [] : [[`${labels},partition="${index}"`, lag]])),
+    )
+  }
+
+  #topicLag(
+    labels: string,
+    committed: ReadonlyMap<number, { readonly offset: number }>,
+    held: readonly Partition[],
+  ): TopicLag {
+    const nowMs = this.#options.clock.wallMs()
+    const byIndex = new Map(held.map((partition) => [partition.index, partition]))
+    let [total, waitingSeconds]: [number | null, number] = [null, 0]
+    const offsets = Array.from(committed, ([index, { offset }]): TopicLag['offsets'][number] => {
+      const partition = byIndex.get(index)
+      if (partition === undefined) return [index, offset, null]
+      const { highWatermark, logStartOffset } = partition
+      this.#ages.observe(partition, { atMs: nowMs, offset: highWatermark })
+      const lag = Math.max(0, highWatermark - Math.max(offset, logStartOffset))
+      total = (total ?? 0) + lag
+      if (lag > 0) waitingSeconds = Math.max(waitingSeconds, this.#ages.waitingSeconds(partition, offset, nowMs))
+      return [index, offset, lag]
+    })
+    return { labels, offsets, sum: total, waitingSeconds }
+  }
+}
+
+/** All samples of a metric stand together. */
+function* series<T>(
+  name: string,
+  help: string,
+  rows: readonly T[],
+  samplesOf: (row: T) => readonly (readonly [labels: string, value: number])[],
+): Generator<string, void, void> {
+  yield head(name, 'gauge', help)
+  for (const row of rows)
+    yield samplesOf(row)
+      .map(([labels, value]) => `${name}{${labels}} ${value}\n`)
+      .join('')
+}
+
+function sum(partitions: readonly Partition[], figure: (partition: Partition) => number): number {
+  return partitions.reduce((total, partition) => total + figure(partition), 0)
+}
+
+interface End {
+  /** The last reading with this end. */
+  atMs: number
+  readonly offset: number
+}
+
+/**
+ * Estimates how long the oldest record waits that a group has not committed, without reading it: from the ends that a partition had
+ * when the metrics were read before. The estimate is as exact as the time between two readings. After a start it begins at zero.
+ * `Place` is a partition; what is known of it goes with the object.
+ */
+export class LagAges<Place extends object> {
+  readonly #ends = new WeakMap<Place, End[]>()
+
+  observe(place: Place, { atMs, offset }: Readonly<End>): void {
+    const ends = this.#ends.get(place) ?? []
+    const last = ends.at(-1)
+    if (last?.offset === offset) last.atMs = atMs
+    else ends.push({ atMs, offset })
+    if (ends.length > ENDS_MAX) ends.splice(leastMissed(ends, atMs), 1)
+    this.#ends.set(place, ends)
+  }
+
+  /** In seconds. The record at the committed offset came after the last reading whose end was not beyond it. */
+  waitingSeconds(place: Place, committed: number, nowMs: number): number {
+    const ends = this.#ends.get(place) ?? []
+    const before = ends.findLast(({ offset }) => offset <= committed) ?? ends[0]
+    return before === undefined ? 0 : Math.max(0, nowMs - before.atMs) / 1000
+  }
+}
+
+/** The end whose neighbours are the closest to each other, compared with its age. */
+function leastMissed(ends: readonly End[], nowMs: number): number {
+  const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
+  return gaps.indexOf(Math.min(...gaps)) + 1
+}

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ConnectionHandlers, Connection as Socket } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { Entrance } from './accept-queue.ts'
+
+/** Keeps what was done to it. */
+function fakeSocket() {
+  const done: string[] = []
+  const act = (what: string) => () => void done.push(what)
+  const socket = {
+    handlers: {} as ConnectionHandlers,
+    pause: act('pause'),
+    resume: act('resume'),
+    destroy: act('destroy'),
+  }
+  return { done, socket: socket as unknown as Socket }
+}
+
+test('a connection that waits is read when it is let in, and never if it is closed later', async () => {
+  const time = new FakeTime()
+  const [good, bad] = [fakeSocket(), fakeSocket()]
+  using entrance = new Entrance({
+    timers: time,
+    waitingMax: () => 10,
+    waitMs: () => 500,
+    enter: (socket) => (socket === bad.socket ? entrance.closeAfter(socket, 1000) : undefined),
+    refuse: () => {},
+  })
+  entrance.arrive(good.socket)
+  entrance.arrive(bad.socket)
+  await time.run(500)
+  assert.deepEqual([good.done, bad.done], [['pause', 'resume'], ['pause']])
+  await time.run(500)
+  assert.deepEqual(bad.done, ['pause', 'pause'])
+  await time.run(1000)
+  assert.deepEqual(bad.done, ['pause', 'pause', 'destroy'])
+})

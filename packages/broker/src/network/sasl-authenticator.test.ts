@@ -1,0 +1,254 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ByteBudget } from '@ottla/base'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { type AnyApi, encodeRequest, errorName, type RequestInputOf } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import type { ClientIdentity } from '../handlers/request/client-identity.ts'
+import { allowAll } from '../security/authorizer.ts'
+import { LoginError, type SaslMechanism } from '../security/sasl/mechanism.ts'
+import { StillWorld } from '../testing/broker-fixture.ts'
+import { brokerConfig } from '../testing/memory-broker.ts'
+import { RawClient } from '../testing/raw-client.ts'
+import { ConnectionLimits } from './connection-limits.ts'
+import { BrokerListener, HALF_LOGIN_MS_MAX, type ListenerOptions } from './listener.ts'
+import { RequestMemory } from './request-memory.ts'
+import { LOGIN_MS_MAX, SaslLogin } from './sasl-authenticator.ts'
+
+const PASSWORD = 'hush-hush'
+const SETTINGS = {
+  'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
+  'sasl.enabled.mechanisms': 'PLAIN',
+  'listener.name.plaintext.plain.sasl.jaas.config': `a.PlainLoginModule required user_alice="${PASSWORD}";`,
+}
+const METADATA = { topics: [] }
+
+const startWorld = (more = {}) => StillWorld.start({ settings: { ...SETTINGS, ...more } })
+/** Refusals come after connection.failed.authentication.delay.ms. */
+const DELAY_MS = 100
+const token = (password: string) => Buffer.from(`\0alice\0${password}`)
+
+async function begin(client: RawClient, version = 1) {
+  const { errorCode, mechanisms } = await client.ask(SaslHandshake, version, { mechanism: 'PLAIN' })
+  assert.deepEqual([errorName(errorCode), mechanisms], ['NONE', ['PLAIN']])
+}
+
+async function logIn(client: RawClient, version = 2) {
+  await begin(client)
+  return await client.ask(SaslAuthenticate, version, { authBytes: token(PASSWORD) })
+}
+
+for (const version of [0, 1, 2]) {
+  test(`a client that logs in with version ${version} is served`, async () => {
+    await using world = await startWorld()
+    const client = await world.connect()
+    assert.equal(
+      (await client.ask(ApiVersions, 3, { clientSoftwareName: 'a', clientSoftwareVersion: '1' })).errorCode,
+      0,
+    )
+    assert.equal(errorName((await logIn(client, version)).errorCode), 'NONE')
+    assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
+    const again = await client.ask(SaslHandshake, 1, { mechanism: 'PLAIN' })
+    assert.equal(errorName(again.errorCode), 'ILLEGAL_SASL_STATE')
+    assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
+  })
+}
+
+test('a wrong password is refused after a while, and the log names the user without the password', async () => {
+  await using world = await startWorld()
+  const client = await world.connect({ host: 'laptop' })
+  await begin(client)
+  client.send(SaslAuthenticate, 2, { authBytes: token('hush-hash') })
+  await world.time.run(DELAY_MS - 1)
+  assert.equal(client.takeFrame(), null)
+  await world.time.run(1)
+  const refusal = await client.receive(SaslAuthenticate, 2)
+  assert.equal(errorName(refusal!.errorCode), 'SASL_AUTHENTICATION_FAILED')
+  assert.match(refusal!.errorMessage!, /Invalid username or password/)
+  assert.equal(await client.call(Metadata, 4, METADATA), null)
+  const lines = world.logger.lines.map(({ message }) => message)
+  assert.ok(lines.includes('Refused the login of user "alice" at laptop'), lines.join('\n'))
+  assert.doesNotMatch(JSON.stringify(world.logger.lines), /hush/)
+})
+
+test('before the login a client can ask for nothing else', async () => {
+  await using world = await startWorld()
+  assert.equal(await (await world.connect()).call(Metadata, 4, METADATA), null)
+  const early = await world.connect()
+  assert.equal(await early.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
+})
+
+test('a request between the messages of a login is refused with its own error, and ends the connection', async () => {
+  await using world = await startWorld()
+  const client = await world.connect()
+  await begin(client)
+  client.send(ListGroups, 1, {})
+  await world.time.run(DELAY_MS)
+  assert.equal(errorName((await client.receive(ListGroups, 1))!.errorCode), 'ILLEGAL_SASL_STATE')
+  assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
+})
+
+test('an unknown mechanism is answered with the known ones', async () => {
+  await using world = await startWorld()
+  const client = await world.connect()
+  client.send(SaslHandshake, 1, { mechanism: 'GSSAPI' })
+  await world.time.run(DELAY_MS)
+  const refusal = await client.receive(SaslHandshake, 1)
+  assert.deepEqual([errorName(refusal!.errorCode), refusal!.mechanisms], ['UNSUPPORTED_SASL_MECHANISM', ['PLAIN']])
+  assert.equal(await client.call(SaslHandshake, 1, { mechanism: 'PLAIN' }), null)
+  const told = world.logger.lines.filter(({ message }) => message.includes('Refused the login'))
+  assert.match(
+    told.map(({ message }) => message).join('\n'),
+    /^.* at [^\n]*: it asks for "GSSAPI", but there is PLAIN$/,
+  )
+})
+
+/** As OAUTHBEARER: the client gets a status first, and is refused after its answer to that. */
+const TWO_STEPS: SaslMechanism = {
+  name: 'TWO-STEPS',
+  begin: () => ({
+    next: (token) => {
+      const refusal = new LoginError('refused', 'ann', 'it is late')
+      if (token.length === 0) throw refusal
+      return { answer: Buffer.from('no'), user: null, refusal }
+    },
+  }),
+}
+
+for (const [what, next] of [
+  ['answers the refusal', [SaslAuthenticate, { authBytes: Buffer.alloc(0) }]],
+  ['goes on as if it were logged in', [ListGroups, {}]],
+  ['says nothing more', null],
+] as const) {
+  test(`a refused login is in the log once if the client ${what}`, () => {
+    const logger = new MemoryLogger()
+    const time = new FakeTime()
+    const login = new SaslLogin({
+      requests: { handle: () => assert.fail(), refuse: () => ({ reply: null }) },
+      mechanisms: new Map([[TWO_STEPS.name, TWO_STEPS]]),
+      sessionMsMax: () => 0,
+      refusalDelayMs: DELAY_MS,
+      clock: time,
+      timers: time,
+      logger,
+      loggedIn: () => assert.fail(),
+      refused: () => {},
+    })
+    const client = { address: 'laptop', listener: 'FRONT' } as ClientIdentity
+    const say = <A extends AnyApi>(api: A, value: RequestInputOf<A>): void => {
+      const bytes = Buffer.concat(encodeRequest(api, 1, { correlationId: 1, clientId: null }, value)).subarray(4)
+      login.handle(client, { buffer: bytes, start: 0, end: bytes.length }, 0)
+    }
+    say(SaslHandshake, { mechanism: TWO_STEPS.name })
+    say(SaslAuthenticate, { authBytes: Buffer.from('token') })
+    if (next !== null) say<AnyApi>(next[0], next[1])
+    const lines = logger.lines.map(({ message }) => message)
+    assert.deepEqual(lines, ['Refused the login of user "ann" at laptop: it is late'])
+  })
+}
+
+test('tokens without headers follow version 0 of the handshake', async () => {
+  await using world = await startWorld()
+  const frame = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0, 0, 0, bytes.length]), bytes])
+  const client = await world.connect()
+  await begin(client, 0)
+  client.write(frame(token(PASSWORD)))
+  assert.equal((await client.frame())?.length, 0)
+  assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
+  const other = await world.connect()
+  await begin(other, 0)
+  other.write(frame(token('wrong')))
+  await world.time.run(DELAY_MS)
+  assert.equal(await other.frame(), null)
+})
+
+test('before the login frames are small and time is short', async () => {
+  await using world = await startWorld()
+  const large = await world.connect()
+  large.write(Buffer.from([0, 8, 0, 1]))
+  await world.time.settle()
+  assert.equal(large.ended, true)
+  const [silent, served] = [await world.connect(), await world.connect()]
+  await logIn(served)
+  served.write(Buffer.from([0, 8, 0, 1]))
+  await world.time.run(3 * LOGIN_MS_MAX)
+  assert.deepEqual([silent.ended, served.ended], [true, false])
+})
+
+test('the time for a login begins when the broker serves', async () => {
+  const time = new FakeTime()
+  const network = new MemoryNetwork({ timers: time })
+  const listener = await BrokerListener.open({
+    ...({} as ListenerOptions),
+    name: 'FRONT',
+    host: 'broker',
+    port: 9092,
+    network: network.join('broker'),
+    config: () => brokerConfig(),
+    limits: new ConnectionLimits(),
+    authorizer: allowAll,
+    logger: new MemoryLogger(),
+    frames: new RequestMemory(new ByteBudget('frames', 1000)),
+    replyBytes: new ByteBudget('replies', 1000),
+    clock: time,
+    timers: time,
+    othersServe: () => false,
+    mechanisms: new Map(),
+  })
+  const connecting = network.join('client').connect({ host: 'broker', port: 9092, timeoutMs: 1000 })
+  await time.settle()
+  const client = new RawClient(await connecting)
+  await time.run(6.5 * LOGIN_MS_MAX)
+  listener.serve()
+  await time.run(LOGIN_MS_MAX)
+  assert.equal(client.ended, false)
+  await time.run(LOGIN_MS_MAX)
+  assert.equal(client.ended, true)
+})
+
+test('half requests of strangers keep others from logging in for a moment only', async () => {
+  await using world = await startWorld()
+  for (let i = 0; i < 20; i++) (await world.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
+  const client = await world.connect()
+  const header = { correlationId: 7, clientId: 'test' }
+  const bytes = Buffer.concat(encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }))
+  client.write(bytes.subarray(0, 10))
+  await world.time.settle()
+  client.write(bytes.subarray(10))
+  await world.time.run(HALF_LOGIN_MS_MAX)
+  assert.equal((await client.receive(SaslHandshake, 1))?.errorCode, 0)
+  assert.equal((await client.ask(SaslAuthenticate, 2, { authBytes: token(PASSWORD) })).errorCode, 0)
+})
+
+test('half requests of a stranger keep nobody at another address from logging in', async () => {
+  await using world = await startWorld()
+  for (let i = 0; i < 40; i++) (await world.connect({ host: 'stranger' })).write(Buffer.from([0, 7, 0, 0, 0]))
+  const client = await world.connect()
+  const header = { correlationId: 7, clientId: 'test' }
+  const bytes = Buffer.concat(encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }))
+  for (const part of [bytes.subarray(0, 10), bytes.subarray(10)]) {
+    client.write(part)
+    await world.time.settle()
+  }
+  assert.notEqual(client.takeFrame(), null)
+})
+
+test('half requests of clients that have not logged in keep no other client waiting', async () => {
+  await using world = await startWorld({ 'socket.request.max.bytes': '1000000', 'queued.max.request.bytes': '1000000' })
+  const served = await world.connect()
+  await logIn(served)
+  for (let i = 0; i < 3; i++) (await world.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
+  await world.time.settle()
+  const whole = encodeRequest(Metadata, 4, { correlationId: 7, clientId: 'test' }, METADATA)
+  const bytes = Buffer.concat(whole)
+  served.write(bytes.subarray(0, 10))
+  await world.time.settle()
+  served.write(bytes.subarray(10))
+  assert.equal((await served.receive(Metadata, 4))?.brokers.length, 1)
+})

@@ -1,0 +1,326 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { countedEnd, type KnownBrokers, LeaderTerm } from './leader-epoch-state.ts'
+
+const LEADER = 1
+const set = (isr: readonly number[], partitionEpoch = 0) => ({ replicas: [1, 2, 3], isr, partitionEpoch })
+const written = (end: number) => ({ writtenOffset: end, syncedOffset: end, firstUnsyncedAcksAll: Infinity })
+const own = (highWatermark: number, logStartOffset = 0) => ({ highWatermark, logStartOffset })
+const alive = { eligibleEpoch: (id: number) => 10 + id }
+
+function term(isr: readonly number[], { epochStartOffset = 0 } = {}) {
+  return new LeaderTerm(set(isr), { localId: LEADER, localBrokerEpoch: 11, epochStartOffset, nowMs: 0 })
+}
+
+function fetched(of: LeaderTerm, replicaId: number, fetchOffset: number, leaderEndOffset = 100, nowMs = 0): string {
+  const brokerEpoch = 10 + replicaId
+  return of.observeFetch({ replicaId, brokerEpoch, fetchOffset, logStartOffset: 0, leaderEndOffset, nowMs })
+}
+
+test('written batches with acks 0 and 1 count at once, but not behind an unsynced acks=all batch', () => {
+  const rows: [writtenOffset: number, syncedOffset: number, firstUnsyncedAcksAll: number, expected: number][] = [
+    [0, 0, Infinity, 0],
+    [10, 0, Infinity, 10],
+    [10, 0, 0, 0],
+    [10, 0, 4, 4],
+    [10, 6, 8, 8],
+    [10, 6, 6, 6],
+    [10, 10, Infinity, 10],
+    [12, 10, 20, 12],
+  ]
+  for (const [writtenOffset, syncedOffset, firstUnsyncedAcksAll, expected] of rows) {
+    assert.equal(countedEnd({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }), expected)
+  }
+})
+
+test('min.insync.replicas is capped at the number of replicas, without those that a reassignment adds', () => {
+  const rows: [replicas: number[], addingReplicas: number[], isr: number[], expected: boolean][] = [
+    [[1], [], [1], false],
+    [[1, 2, 3], [], [1], true],
+    [[1, 2, 3], [], [1, 2], false],
+    [[1, 2, 3], [2, 3], [1], false],
+    [[1, 2, 3, 4], [3, 4], [1], true],
+  ]
+  for (const [replicas, addingReplicas, isr, expected] of rows) {
+    const leader = term([1])
+    leader.update({ replicas, addingReplicas, isr, partitionEpoch: 1 }, 0)
+    assert.equal(leader.isUnderMinIsr(2), expected, JSON.stringify({ replicas, addingReplicas, isr }))
+  }
+})
+
+test('the high watermark is the offset that all in-sync replicas have synced, and unknown until each has fetched in this term', () => {
+  const leader = term([1, 2, 3])
+  assert.equal(leader.highWatermark(written(100), 1), -1)
+  fetched(leader, 2, 70)
+  assert.equal(leader.highWatermark(written(100), 1), -1)
+  fetched(leader, 3, 40)
+  assert.equal(leader.highWatermark(written(100), 1), 40)
+  fetched(leader, 3, 90)
+  assert.equal(leader.highWatermark(written(100), 1), 70)
+  assert.equal(leader.highWatermark({ writtenOffset: 100, syncedOffset: 50, firstUnsyncedAcksAll: 60 }, 1), 60)
+})
+
+test('records of earlier terms count once they are synced, whatever their acks', () => {
+  const leader = term([1], { epochStartOffset: 50 })
+  const progress = { writtenOffset: 60, firstUnsyncedAcksAll: Infinity }
+  assert.equal(leader.highWatermark({ ...progress, syncedOffset: 40 }, 1), 40)
+  assert.equal(leader.highWatermark({ ...progress, syncedOffset: 49 }, 1), 49)
+  assert.equal(leader.highWatermark({ ...progress, syncedOffset: 50 }, 1), 60)
+})
+
+test('replicas outside the in-sync set do not hold up the high watermark', () => {
+  const leader = term([1, 2])
+  fetched(leader, 2, 70)
+  fetched(leader, 3, 5)
+  assert.equal(leader.highWatermark(written(100), 1), 70)
+})
+
+test('the high watermark waits for a joining follower that is alive and keeps up', () => {
+  const leader = term([1, 2])
+  const joined = (nowMs: number, brokers: KnownBrokers = alive) =>
+    leader.endOfJoiners({ brokers, nowMs, lagMaxMs: 1000 })
+  assert.equal(leader.isAnyOutOfSync, true)
+  fetched(leader, 3, 60, 100, 0)
+  assert.equal(joined(0), Infinity, 'it has much to fetch')
+  fetched(leader, 3, 99, 110, 10)
+  assert.equal(joined(10), Infinity, 'it has less than there was when it fetched last')
+  fetched(leader, 3, 110, 120, 20)
+  assert.equal(joined(20), 110, 'it had all 10 ms ago')
+  assert.equal(joined(1010), 110)
+  assert.equal(joined(1011), Infinity, 'it has had too little for too long')
+  assert.equal(joined(20, { eligibleEpoch: () => null }), Infinity, 'fenced')
+  assert.equal(joined(20, { eligibleEpoch: () => 99 }), Infinity, 'started anew meanwhile')
+  leader.update(set([1, 2, 3], 1), 30)
+  assert.equal(joined(30), Infinity, 'is in the set')
+})
+
+test('the high watermark does not wait for a follower that has lost its log and copies it anew', () => {
+  const leader = term([1, 2])
+  fetched(leader, 3, 100, 100, 0)
+  const joined = (nowMs: number) => leader.endOfJoiners({ brokers: alive, nowMs, lagMaxMs: 1000 })
+  assert.equal(joined(10), 100)
+  fetched(leader, 3, 0, 120, 20)
+  assert.equal(joined(20), Infinity)
+})
+
+test('the high watermark does not wait for a restarted or removed follower before it has caught up again', () => {
+  const leader = term([1, 2, 3])
+  const joined = (nowMs: number) => leader.endOfJoiners({ brokers: alive, nowMs, lagMaxMs: 1000 })
+  fetched(leader, 3, 100, 100, 0)
+  leader.update(set([1, 2], 1), 10)
+  assert.equal(joined(10), Infinity)
+  fetched(leader, 3, 100, 500, 20)
+  assert.equal(joined(20), Infinity, 'what it had before counts for nothing')
+  fetched(leader, 3, 500, 510, 30)
+  assert.equal(joined(30), 500)
+  const anew = { replicaId: 3, brokerEpoch: 20, logStartOffset: 0, nowMs: 40 }
+  leader.observeFetch({ ...anew, fetchOffset: 510, leaderEndOffset: 900 })
+  assert.equal(leader.endOfJoiners({ brokers: { eligibleEpoch: () => 20 }, nowMs: 40, lagMaxMs: 1000 }), Infinity)
+})
+
+test('the high watermark does not move while fewer than min.insync.replicas replicas are in sync', () => {
+  const leader = term([1])
+  assert.equal(leader.highWatermark(written(100), 2), -1)
+  assert.equal(leader.highWatermark(written(100), 1), 100)
+})
+
+test('while there are eligible leader replicas nothing is committed, even if this broker’s min.insync.replicas allows it', () => {
+  const leader = term([1])
+  leader.update({ ...set([1], 1), elr: [2] }, 0)
+  assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [true, -1])
+  leader.update({ ...set([1], 2), lastKnownElr: [2] }, 0)
+  assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [true, -1])
+  leader.update(set([1], 3), 0)
+  assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [false, 100])
+})
+
+test('a follower may join if it is alive and has everything committed and the start of this epoch', () => {
+  const leader = term([1, 2], { epochStartOffset: 80 })
+  fetched(leader, 3, 70)
+  assert.equal(leader.mayJoin(3, own(60), alive), false, 'the epoch begins at 80')
+  fetched(leader, 3, 80)
+  assert.equal(leader.mayJoin(3, own(90), alive), false, '90 is committed')
+  fetched(leader, 3, 95)
+  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => null }), false, 'fenced')
+  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => 99 }), false, 'started anew meanwhile')
+  assert.equal(leader.mayJoin(3, own(90), alive), true)
+  assert.equal(leader.mayJoin(2, own(0), alive), false, 'is in the set')
+  assert.equal(leader.mayJoin(3, own(90, 40), alive), false, 'it still has records that are deleted on the leader')
+})
+
+test('the high watermark waits for a joining follower from its proposal on, and for a leaving one until the controller has removed it', () => {
+  const joining = term([1, 2])
+  fetched(joining, 2, 100)
+  fetched(joining, 3, 60)
+  const proposal = joining.proposeWith(3)
+  assert.deepEqual(proposal, {
+    partitionEpoch: 0,
+    isr: [
+      { id: 1, brokerEpoch: 11 },
+      { id: 2, brokerEpoch: 12 },
+      { id: 3, brokerEpoch: 13 },
+    ],
+  })
+  assert.equal(joining.highWatermark(written(100), 1), 60)
+  joining.withdraw(proposal)
+  assert.equal(joining.highWatermark(written(100), 1), 100)
+
+  const leaving = term([1, 2, 3])
+  fetched(leaving, 2, 100, 100, 1000)
+  fetched(leaving, 3, 60, 100, 1000)
+  const late = { leaderEndOffset: 100, nowMs: 2000, lagMaxMs: 1500 }
+  assert.deepEqual(
+    leaving.proposeWithoutLate(late)?.isr.map(({ id }) => id),
+    [1, 2],
+  )
+  assert.equal(leaving.highWatermark(written(100), 1), 60)
+  leaving.update(set([1, 2], 1), 2000)
+  assert.equal(leaving.highWatermark(written(100), 1), 100)
+})
+
+test('a newer partition epoch settles the one open proposal', () => {
+  const leader = term([1])
+  fetched(leader, 2, 100)
+  fetched(leader, 3, 100)
+  leader.proposeWith(2)
+  assert.equal(leader.mayJoin(3, own(0), alive), false)
+  assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
+  leader.update(set([1], 0), 0)
+  assert.equal(leader.hasProposal, true, 'the same epoch says nothing of it')
+  leader.update(set([1, 2], 1), 0)
+  assert.equal(leader.hasProposal, false)
+  assert.equal(leader.mayJoin(3, own(0), alive), true)
+})
+
+test('a follower is late if it has not caught up for too long, but not if it keeps up with a growing log', () => {
+  const leader = term([1, 2, 3])
+  fetched(leader, 2, 100, 100, 1000)
+  fetched(leader, 2, 100, 150, 2000)
+  fetched(leader, 2, 150, 200, 3000)
+  fetched(leader, 3, 10, 200, 3000)
+  const at = (nowMs: number) => ({ leaderEndOffset: 200, nowMs, lagMaxMs: 2500 })
+  // At 3000 it had what there was at 2000, so it was caught up at 2000.
+  assert.deepEqual(
+    leader.proposeWithoutLate(at(4000))?.isr.map(({ id }) => id),
+    [1, 2],
+  )
+})
+
+test('a follower that has everything is never late, however long nothing was written', () => {
+  const leader = term([1, 2, 3])
+  fetched(leader, 2, 200, 200, 0)
+  fetched(leader, 3, 200, 200, 0)
+  assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 200, nowMs: 1e9, lagMaxMs: 1 }), null)
+})
+
+test('a follower that has everything counts as caught up by fetches that do not name the partition', () => {
+  const leader = term([1, 2, 3])
+  const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 0 }
+  const [fetchesOn, hasStopped] = [0, 0].map((ms) => ({ caughtUpMs: ms, sentAfterMs: ms }))
+  leader.observeFetch({ ...fetch, replicaId: 2, claim: fetchesOn! })
+  leader.observeFetch({ ...fetch, replicaId: 3, claim: hasStopped! })
+  fetchesOn!.caughtUpMs = 1e9
+  const appended = { leaderEndOffset: 201, lagMaxMs: 1000 }
+  assert.deepEqual(leader.followersWith(0), [2, 3])
+  const proposal = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
+  assert.deepEqual(proposal!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
+  leader.withdraw(proposal!)
+  // What it was known for then counts on once it has named the partition without having everything.
+  leader.observeFetch({ ...fetch, replicaId: 2, leaderEndOffset: 201, nowMs: 1e9 + 1000 })
+  const later = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
+  assert.deepEqual(later!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
+})
+
+test('a fetch of an earlier process, or of a broker that is no replica, is refused (KIP-903)', () => {
+  const leader = term([1, 2, 3])
+  const fetch = { replicaId: 2, fetchOffset: 50, logStartOffset: 0, leaderEndOffset: 100, nowMs: 0 }
+  assert.notEqual(leader.observeFetch({ ...fetch, brokerEpoch: 20 }), 'refused')
+  assert.equal(leader.observeFetch({ ...fetch, brokerEpoch: 12, fetchOffset: 100 }), 'refused')
+  assert.equal(leader.syncedOffsetOf(2), 50)
+  assert.equal(fetched(leader, 9, 100), 'refused')
+})
+
+test('replicas come and go with the assignment', () => {
+  const leader = term([1, 2, 3])
+  fetched(leader, 3, 100)
+  leader.update({ replicas: [1, 2, 4], isr: [1, 2], partitionEpoch: 1 }, 500)
+  assert.equal(fetched(leader, 3, 100), 'refused')
+  assert.equal(fetched(leader, 4, 20), 'moved')
+  assert.equal(fetched(leader, 4, 20), 'as before', 'nobody has to be woken for it')
+})
+
+test('in-sync followers that have an offset are listed, the most advanced first', () => {
+  const leader = term([1, 2, 3])
+  assert.deepEqual(leader.followersWith(0), [], 'nobody has told anything in this term')
+  fetched(leader, 2, 70)
+  fetched(leader, 3, 40)
+  assert.deepEqual(
+    [leader.followersWith(0), leader.followersWith(40), leader.followersWith(41), leader.followersWith(71)],
+    [[2, 3], [2, 3], [2], []],
+  )
+  const start = { replicaId: 2, brokerEpoch: 12, fetchOffset: 70, logStartOffset: 50, leaderEndOffset: 100, nowMs: 0 }
+  leader.observeFetch(start)
+  assert.deepEqual([leader.followersWith(39), leader.followersWith(50)], [[3], [2]])
+  fetched(leader, 3, 70)
+  assert.deepEqual(leader.followersWith(50), [3, 2], 'of equals the larger id, as in Kafka')
+  leader.update(set([1, 2], 1), 0)
+  assert.deepEqual(leader.followersWith(50), [2], 'who is not in sync may lag for good')
+})
+
+test('the low watermark is the lowest log start of all replicas that are live or may lead, and unknown until each has fetched', () => {
+  const leader = term([1, 2, 3])
+  const start = (replicaId: number, logStartOffset: number) =>
+    leader.observeFetch({ replicaId, brokerEpoch: 20, fetchOffset: 70, logStartOffset, leaderEndOffset: 100, nowMs: 0 })
+  start(2, 40)
+  assert.equal(leader.lowWatermark(50, alive), -1)
+  start(3, 30)
+  assert.deepEqual([leader.lowWatermark(50, alive), leader.lowWatermark(20, alive)], [30, 20])
+  const without3 = { eligibleEpoch: (id: number) => (id === 3 ? null : 10) }
+  assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 is in sync')
+  leader.update({ ...set([1, 2], 1), elr: [3] }, 0)
+  assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 can be elected when it is back')
+  leader.update({ ...set([1, 2], 2), lastKnownElr: [3] }, 0)
+  assert.equal(leader.lowWatermark(50, without3), 30, 'also if it is in doubt')
+  leader.update(set([1, 2], 3), 0)
+  assert.equal(leader.lowWatermark(50, without3), 40)
+})
+
+test('a leader is followed while all other in-sync replicas fetch, also if they do not name the partition', () => {
+  const leader = term([1, 2, 3])
+  const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
+  const rests = { caughtUpMs: 0, sentAfterMs: 0 }
+  leader.observeFetch({ ...fetch, replicaId: 2, claim: rests })
+  assert.equal(leader.isFollowed(5_500), false, 'only one has asked')
+  leader.observeFetch({ ...fetch, replicaId: 3 })
+  assert.equal(leader.isFollowed(5_500), true)
+  leader.observeFetch({ ...fetch, replicaId: 3, nowMs: 9_000 })
+  assert.equal(leader.isFollowed(9_000), false)
+  rests.caughtUpMs = 8_500
+  assert.equal(leader.isFollowed(9_000), true)
+  const alone = term([1])
+  assert.equal(alone.isFollowed(0), false)
+})
+
+test('only fetches that follow a later response confirm that the broker was the leader', () => {
+  const leader = term([1, 2, 3])
+  assert.equal(leader.wasLeaderAt(0), false, 'no follower has fetched in this epoch')
+  const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
+  const claim = { caughtUpMs: 5_000, sentAfterMs: 100 }
+  leader.observeFetch({ ...fetch, replicaId: 2, sentAfterMs: 100, claim })
+  leader.observeFetch({ ...fetch, replicaId: 3, sentAfterMs: 300 })
+  assert.deepEqual([leader.wasLeaderAt(99), leader.wasLeaderAt(100)], [true, false])
+  claim.sentAfterMs = 400
+  assert.deepEqual([leader.wasLeaderAt(299), leader.wasLeaderAt(300)], [true, false])
+})
+
+test('a follower out of sync is catching up until it has got no further for an hour', () => {
+  const leader = term([1, 2])
+  const hourMs = 60 * 60 * 1000
+  fetched(leader, 3, 0)
+  fetched(leader, 3, 10, 100, 1000)
+  fetched(leader, 3, 10, 100, hourMs)
+  assert.ok(leader.isAnyCatchingUp(hourMs))
+  assert.ok(!leader.isAnyCatchingUp(hourMs + 1000))
+  fetched(leader, 2, 100, 100, hourMs + 1000)
+  assert.ok(!leader.isAnyCatchingUp(hourMs + 1000), 'the other one is in sync')
+})

@@ -1,0 +1,108 @@
+/**
+ * Watches whether the log directories of a broker accept files: writes the checkpoints regularly, and probes whether a
+ * failed directory works again. As in Kafka, a broker stops when all its directories have failed. It does not stop for
+ * errors that may pass by themselves, such as a full disk.
+ */
+import { DiskError } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import type { Timer, Timers } from '@ottla/base/time'
+import { type Held, noteOffsets } from '../held-partitions.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
+
+export interface DirectoryHealthOptions {
+  readonly directories: readonly LogDirectory[]
+  /**
+   * This directory also holds the cluster's metadata. If its files are removed, changes of the metadata would be lost with
+   * the process.
+   */
+  readonly metadataDirectory?: LogDirectory | undefined
+  readonly held: () => Iterable<Held>
+  readonly timers: Timers
+  readonly logger: Logger
+  /**
+   * The broker has to stop: every log directory has failed with an error that does not pass by itself, or the metadata are
+   * gone.
+   */
+  readonly onFailure: (error: unknown) => void
+}
+
+export class DirectoryHealth implements Disposable {
+  readonly #options: DirectoryHealthOptions
+  #timer: Timer | null = null
+  #isOver = false
+
+  constructor(options: DirectoryHealthOptions) {
+    this.#options = options
+  }
+
+  /** Writes the checkpoints every `log.flush.offset.checkpoint.interval.ms`. */
+  keepCheckpoints(intervalMs: number): void {
+    this.#timer = this.#options.timers.after(intervalMs, () => {
+      void this.tryCheckpoint()
+      this.keepCheckpoints(intervalMs)
+    })
+  }
+
+  /** Rejects with DiskError. */
+  async checkpoint(): Promise<void> {
+    this.#noteOffsets()
+    await Promise.all(this.#options.directories.map(({ checkpoints }) => checkpoints.flush()))
+  }
+
+  /**
+   * An old checkpoint only makes the next recovery longer. But a directory that does not accept it may have failed. Resolves when
+   * all directories have answered; a slow one delays no other.
+   */
+  async tryCheckpoint(): Promise<void> {
+    this.#noteOffsets()
+    await Promise.all(this.#options.directories.map((directory) => this.#tryCheckpointOf(directory)))
+  }
+
+  async #tryCheckpointOf(directory: LogDirectory): Promise<void> {
+    try {
+      await directory.checkpoints.flush()
+    } catch (error) {
+      this.#failed(directory, error)
+    }
+    // The flush writes nothing if nothing has changed. So a probe decides whether the directory has really failed.
+    if (directory.isOffline && !this.#isOver) void this.probe(directory)
+  }
+
+  /** Whether the directory does not accept a file. */
+  async probe(directory: LogDirectory): Promise<boolean> {
+    try {
+      await directory.probe()
+      directory.works()
+    } catch (error) {
+      this.#failed(directory, error)
+      if (!this.#isOver && this.#isLastLost(directory)) this.#options.onFailure(error)
+    }
+    return directory.isOffline
+  }
+
+  /** Stops the timer and the probes. The last checkpoints can still be written. */
+  [Symbol.dispose](): void {
+    this.#isOver = true
+    this.#timer?.cancel()
+  }
+
+  #isLastLost(directory: LogDirectory): boolean {
+    const { directories, metadataDirectory } = this.#options
+    return directories.every(({ isLost }) => isLost) || (directory === metadataDirectory && directory.isEmptied)
+  }
+
+  #noteOffsets(): void {
+    for (const held of this.#options.held()) noteOffsets(held)
+  }
+
+  #failed(directory: LogDirectory, error: unknown): void {
+    if (!(error instanceof DiskError)) throw error
+    const fields = { directory: directory.path, error }
+    if (!directory.isOffline)
+      this.#options.logger.error(
+        'A log directory takes no files: look at the disk. It is used again as soon as it works',
+        fields,
+      )
+    directory.failed(error)
+  }
+}

@@ -1,0 +1,505 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { EventLoopThreads } from '@ottla/base/threads'
+import { emptyImage, type TopicImage } from '@ottla/metadata'
+import { readRecords } from '@ottla/protocol/records'
+import { OpenSegments, TailBudget } from '@ottla/storage'
+import { keyedBatch } from '@ottla/storage/testing/compaction-fixture.ts'
+import { readBatches } from '@ottla/storage/testing/log-fixture.ts'
+import { brokerConfig } from '../../testing/memory-broker.ts'
+import { noCluster } from '../../testing/no-cluster.ts'
+import type { Partition } from '../partition.ts'
+import { Partitions } from '../partitions.ts'
+import { LogDirectory } from '../storage/log-directories.ts'
+import { LogCleaner } from './log-cleaner.ts'
+
+const NOW_MS = 1_700_000_000_000
+const BACKOFF_MS = 15_000
+const COMPACTED = { 'cleanup.policy': 'compact', 'internal.segment.bytes': '400' }
+
+const ALONE = { replicas: [1], isr: [1], leader: 1, leaderEpoch: 0, partitionEpoch: 0 }
+
+function topic(name: string, configs: { readonly [name: string]: string }, replica = ALONE): TopicImage {
+  return {
+    id: name.padEnd(22, 'x'),
+    name,
+    internal: false,
+    revision: 1,
+    configs: new Map(Object.entries({ ...COMPACTED, ...configs })),
+    partitions: [{ index: 0, ...replica } as TopicImage['partitions'][number]],
+  }
+}
+
+class Fixture {
+  readonly time = new FakeTime({ wallMs: NOW_MS })
+  readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
+  readonly logger = new MemoryLogger()
+  readonly settings: { readonly [name: string]: string }
+  /** Changed while the cleaner runs. */
+  dynamic: { readonly [name: string]: string } = {}
+  directory!: LogDirectory
+  partitions!: Partitions
+  cleaner!: LogCleaner
+
+  constructor(settings: { readonly [name: string]: string } = {}) {
+    this.settings = settings
+  }
+
+  async start(topics: readonly TopicImage[]): Promise<void> {
+    const { disk, time, logger } = this
+    const syncs = new SyncQueue(disk)
+    this.directory = LogDirectory.open(disk, '/data', { random: seededRandom('directory'), syncs })
+    this.partitions = new Partitions({
+      cluster: noCluster(),
+      brokerId: 1,
+      disk,
+      directories: [this.directory],
+      clock: time,
+      timers: time,
+      logger,
+      random: seededRandom('jitter'),
+      syncs,
+      tail: new TailBudget(1 << 16),
+      openSegments: new OpenSegments(),
+      onGone: (partition) => this.cleaner.forget(partition),
+      onFailure: (error) => assert.fail(String(error)),
+    })
+    this.cleaner = this.cleanerOf(() => this.partitions.all())
+    this.publish(topics)
+    await this.until(this.partitions.opened())
+    await this.partitions.renameStrays()
+    this.cleaner.start()
+  }
+
+  cleanerOf(all: () => Iterable<Partition>): LogCleaner {
+    const { disk, time, logger, partitions } = this
+    const config = brokerConfig(this.settings)
+    return new LogCleaner({
+      partitions: { all, checkpointsOf: (partition) => partitions.checkpointsOf(partition) },
+      clock: time,
+      timers: time,
+      logger,
+      config: () => config.withDynamic({ cluster: new Map(Object.entries(this.dynamic)) }),
+      mapBytesMax: () => 1 << 24,
+      threads: new EventLoopThreads({ disk, clock: time, timers: time }),
+    })
+  }
+
+  publish(topics: readonly TopicImage[]): void {
+    const topicsById = new Map(topics.map((image) => [image.id, image]))
+    const topicsByName = new Map(topics.map((image) => [image.name, image]))
+    this.partitions.publish({ ...emptyImage, topicsById, topicsByName }, brokerConfig(this.settings))
+  }
+
+  /** `isClean`: the next start opens no log before it is used. */
+  async stop({ isClean = false } = {}): Promise<void> {
+    await this.until(this.cleaner[Symbol.asyncDispose]())
+    await this.until(this.partitions[Symbol.asyncDispose]())
+    if (isClean) this.directory.endUse(1)
+    this.directory[Symbol.dispose]()
+  }
+
+  until<T>(promise: Promise<T>): Promise<T> {
+    return this.time.until(promise)
+  }
+
+  find(name: string): Partition {
+    return this.partitions.find(name.padEnd(22, 'x'), 0)!
+  }
+
+  /** Each a batch of its own, about four to a segment. */
+  async write(name: string, texts: readonly string[], timestampMs = this.time.wallMs()): Promise<void> {
+    const { log } = this.find(name)
+    for (const text of texts) {
+      const [key, value] = text.split('=')
+      log.append(keyedBatch([{ key: key!, value: value || null, timestampMs }]), 0, {
+        leaderEpoch: 0,
+        appendTimeMs: this.time.wallMs(),
+      })
+    }
+    log.roll()
+    await this.until(log.whenSynced())
+  }
+
+  async keys(name: string): Promise<string[]> {
+    const batches = await this.until(readBatches(this.find(name).log))
+    return batches.flatMap((batch) => readRecords(batch)).map(({ key }) => String(key))
+  }
+
+  /** What is on the disk in sealed segments and what the log's end is. */
+  bytes(name: string): number {
+    return this.find(name).log.bytes
+  }
+
+  checkpoint(): string {
+    const path = '/data/cleaner-offset-checkpoint'
+    return this.disk.exists(path) ? String(this.disk.readFile(path)) : ''
+  }
+
+  /** Stopped while another runs, the high watermark follows the written. */
+  async round(): Promise<void> {
+    await this.time.run(BACKOFF_MS)
+    await this.until(this.cleaner.clean())
+  }
+}
+
+function times(count: number, text: string): string[] {
+  return Array.from({ length: count }, (_, index) => `${text}${index}`)
+}
+
+test('a log that is dirty enough is compacted, and the checkpoint in Kafka’s form says how far', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(20, 'a='))
+  const before = fixture.bytes('t')
+  await fixture.round()
+  assert.ok(fixture.bytes('t') < before / 4)
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 20\n')
+  assert.equal(fixture.cleaner.runs.value, 1)
+  assert.equal(fixture.cleaner.recordsRead.value, 20)
+  assert.equal(fixture.cleaner.recordsKept.value, 1)
+  await fixture.stop()
+})
+
+test('a log that is not dirty enough waits, and the next compaction continues at the checkpoint, also after a restart', async () => {
+  const fixture = new Fixture()
+  const topics = [topic('t', { 'min.cleanable.dirty.ratio': '0.5' })]
+  await fixture.start(topics)
+  await fixture.write(
+    't',
+    times(20, 'k=').map((text, index) => text.replace('k', `k${index}`)),
+  )
+  await fixture.round()
+  assert.equal(fixture.cleaner.runs.value, 1)
+  await fixture.stop()
+  await fixture.start(topics)
+  await fixture.write('t', ['k0=new'])
+  await fixture.round()
+  assert.equal(fixture.cleaner.runs.value, 0, 'one twentieth is dirty')
+  assert.ok(fixture.cleaner.dirtyRatioMax.value > 0 && fixture.cleaner.dirtyRatioMax.value < 0.1)
+  await fixture.write('t', times(30, 'k1='))
+  await fixture.round()
+  assert.equal(fixture.cleaner.runs.value, 1)
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 51\n')
+  await fixture.stop()
+})
+
+test('the dirtiest log is cleaned first, and all logs that are due are cleaned in one round', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('clean', {}), topic('dirty', {}), topic('deleted', { 'cleanup.policy': 'delete' })])
+  await fixture.write('clean', times(8, 'a='))
+  await fixture.round()
+  await fixture.write('clean', times(40, 'a='))
+  await fixture.write('dirty', times(8, 'a='))
+  await fixture.write('deleted', times(8, 'a='))
+  await fixture.round()
+  const cleaned = fixture.logger.lines.filter(({ message }) => message === 'Compacted a log')
+  assert.deepEqual(
+    cleaned.map(({ fields }) => fields['topic']),
+    ['clean', 'dirty', 'clean'],
+  )
+  await fixture.stop()
+})
+
+test('records younger than min.compaction.lag.ms are not compacted', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.write('t', times(8, 'a='), NOW_MS - 60_000)
+  await fixture.write('t', times(8, 'b='), NOW_MS)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 8\n')
+  await fixture.time.run(60_000)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 16\n')
+  await fixture.stop()
+})
+
+test('records without a timestamp are as young as their segment’s last change', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.write('t', times(8, 'a='), -1)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '')
+  await fixture.time.run(60_000)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 8\n')
+  await fixture.stop()
+})
+
+test('a record from the future holds up compaction no longer than min.compaction.lag.ms', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.write('t', times(8, 'a='), NOW_MS + 1e12)
+  await fixture.write('t', times(8, 'b='))
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '')
+  await fixture.time.run(60_000)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 16\n')
+  await fixture.stop()
+})
+
+test('a record that has waited for max.compaction.lag.ms is compacted, out of the active segment too', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', { 'max.compaction.lag.ms': '60000', 'min.cleanable.dirty.ratio': '1' })])
+  const { log } = fixture.find('t')
+  const batch = keyedBatch([{ key: 'a', value: '1' }])
+  log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
+  log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
+  await fixture.until(log.whenSynced())
+  await fixture.round()
+  assert.equal(log.segmentCount, 1)
+  await fixture.time.run(60_000)
+  await fixture.round()
+  assert.equal(fixture.checkpoint(), '0\n1\nt 0 2\n')
+  await fixture.stop()
+})
+
+const KEEPING = { 'delete.retention.ms': '1000', 'min.cleanable.dirty.ratio': '0' }
+
+function replicated(isr: number[], partitionEpoch: number): TopicImage {
+  return topic('t', KEEPING, { ...ALONE, replicas: [1, 2], isr, partitionEpoch })
+}
+
+test('a tombstone goes after its horizon only while all replicas are in sync, also one that is being added', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', KEEPING)])
+  await fixture.write('t', ['a=1', 'a='])
+  await fixture.round()
+  fixture.publish([replicated([1], 1)])
+  await fixture.write('t', ['b=1'])
+  await fixture.round()
+  assert.deepEqual(await fixture.keys('t'), ['a', 'b'])
+  assert.equal(fixture.cleaner.keepingDeletionsCount, 1)
+  assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'warn' && String(fields['replicas']) === '2'))
+  await fixture.write('t', ['c=1'])
+  fixture.publish([replicated([1, 2], 2)])
+  await fixture.round()
+  assert.deepEqual(await fixture.keys('t'), ['b', 'c'])
+  assert.equal(fixture.cleaner.keepingDeletionsCount, 0)
+  await fixture.stop()
+})
+
+test('a tombstone does not wait longer than three days for an absent replica, and that is noted before it goes', async () => {
+  const fixture = new Fixture({ 'log.cleaner.backoff.ms': '7200000' })
+  await fixture.start([topic('t', KEEPING)])
+  const cleanBehind = async (record: string) => {
+    await fixture.write('t', [record])
+    const cleaning = fixture.cleaner.clean()
+    await fixture.time.run(100)
+    await fixture.until(cleaning)
+    return fixture.keys('t')
+  }
+  await fixture.write('t', ['a=1'])
+  await cleanBehind('a=')
+  fixture.publish([replicated([1], 1)])
+  await fixture.time.run(60 * 60 * 1000)
+  fixture.time.jumpWall((3 * 24 - 1) * 60 * 60 * 1000)
+  assert.deepEqual(await cleanBehind('b=1'), ['a', 'b'])
+  await fixture.time.run(1000)
+  const note = '/data/removed-deletions-offset-checkpoint'
+  fixture.disk.failNext({ operation: 'create', path: `${note}.tmp`, code: 'ENOSPC' })
+  assert.deepEqual(await cleanBehind('c=1'), ['a', 'b', 'c'])
+  assert.deepEqual(await cleanBehind('d=1'), ['b', 'c', 'd'])
+  assert.equal(String(fixture.disk.readFile(note)), '0\n1\nt 0 2\n')
+  await fixture.stop()
+})
+
+test('a log that cannot be compacted is reported and left alone, and others are still compacted', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('broken', {}), topic('whole', {})])
+  await fixture.write('broken', times(8, 'a='))
+  await fixture.write('whole', times(8, 'a='))
+  const file = fixture.disk.open('/data/broken-0/00000000000000000000.log')
+  file.write(Buffer.from('?'), 65)
+  file.close()
+  await fixture.round()
+  await fixture.round()
+  assert.equal(fixture.cleaner.uncleanableCount, 1)
+  assert.equal(fixture.cleaner.failures.value, 1, 'it is not tried again')
+  assert.equal(fixture.checkpoint(), '0\n1\nwhole 0 8\n')
+  assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['topic'] === 'broken'))
+  await fixture.stop()
+})
+
+test('after a compaction that failed on a full disk, the log is tried again', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(8, 'a='))
+  fixture.disk.failNext({ operation: 'write', path: '/data/t-0/00000000000000000000.log.cleaned', code: 'ENOSPC' })
+  await fixture.round()
+  assert.equal(fixture.cleaner.failures.value, 1)
+  assert.equal(fixture.cleaner.uncleanableCount, 0)
+  await fixture.round()
+  assert.equal(fixture.cleaner.runs.value, 1)
+  assert.ok(!fixture.disk.list('/data/t-0').some(({ name }) => name.endsWith('.cleaned')))
+  await fixture.stop()
+})
+
+test('a topic can be deleted while it is compacted, and a new topic of the same name is not touched', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(40, 'a='))
+  const cleaning = fixture.cleaner.clean()
+  for (let turns = 0; turns < 3; turns++) fixture.time.turn()
+  fixture.publish([])
+  fixture.publish([{ ...topic('t', {}), id: 'second'.padEnd(22, 'x') }])
+  await fixture.until(cleaning)
+  await fixture.until(fixture.partitions.opened())
+  const second = fixture.partitions.find('second'.padEnd(22, 'x'), 0)!
+  assert.equal(second.log.logEndOffset, 0)
+  assert.equal(fixture.cleaner.runs.value, 0)
+  assert.equal(fixture.cleaner.uncleanableCount, 0)
+  await fixture.stop()
+})
+
+test('a topic that is not compacted any more keeps all records, also if its compaction is under way', async () => {
+  const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(40, 'a='))
+  const bytes = fixture.bytes('t')
+  const cleaning = fixture.cleaner.clean()
+  await fixture.time.run(bytes - 500)
+  fixture.publish([topic('t', { 'cleanup.policy': 'delete', 'retention.ms': '-1' })])
+  await fixture.time.run(bytes * 2)
+  await fixture.until(cleaning)
+  assert.deepEqual([fixture.bytes('t'), fixture.cleaner.runs.value, fixture.checkpoint()], [bytes, 0, ''])
+  await fixture.stop()
+})
+
+test('a disabled cleaner cleans nothing, and a stopped one leaves no files or timers', async () => {
+  const off = new Fixture({ 'log.cleaner.enable': 'false' })
+  await off.start([topic('t', {})])
+  await off.write('t', times(8, 'a='))
+  await off.time.run(BACKOFF_MS * 3)
+  assert.equal(off.cleaner.runs.value, 0)
+  await off.stop()
+  const stopped = new Fixture()
+  await stopped.start([topic('t', {})])
+  await stopped.write('t', times(40, 'a='))
+  stopped.time.advance(BACKOFF_MS)
+  stopped.time.turn()
+  await stopped.stop()
+  assert.equal(stopped.time.pendingTimers, 0)
+  assert.ok(!stopped.disk.list('/data/t-0').some(({ name }) => name.endsWith('.cleaned')))
+})
+
+test('compaction reads no faster than log.cleaner.io.max.bytes.per.second', async () => {
+  const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(40, 'a='))
+  const bytes = fixture.bytes('t')
+  const cleaning = fixture.cleaner.clean()
+  await fixture.time.run(bytes - 500)
+  assert.equal(fixture.cleaner.runs.value, 0, 'the map alone takes a second for each thousand bytes')
+  await fixture.time.run(bytes * 2)
+  await fixture.until(cleaning)
+  assert.equal(fixture.cleaner.runs.value, 1)
+  await fixture.stop()
+})
+
+for (const factor of ['90', '1', '0', '-1', '1000']) {
+  test(`log.cleaner.io.buffer.load.factor=${factor} ends no compaction`, async () => {
+    const fixture = new Fixture({ 'log.cleaner.io.buffer.load.factor': factor })
+    await fixture.start([topic('t', {})])
+    await fixture.write('t', times(40, 'a='))
+    await fixture.round()
+    assert.deepEqual([fixture.cleaner.runs.value, fixture.cleaner.uncleanableCount], [1, 0])
+    await fixture.stop()
+  })
+}
+
+test('log.cleaner.io.max.bytes.per.second=0 means no limit', async () => {
+  const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '0' })
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', times(40, 'a='))
+  await fixture.round()
+  assert.equal(fixture.cleaner.runs.value, 1)
+  await fixture.stop()
+})
+
+test('log.cleaner.threads=0 pauses a running cleaner, and 1 lets it continue', async () => {
+  const fixture = new Fixture({ 'log.cleaner.threads': '0' })
+  await fixture.start([topic('t', {})])
+  for (const [threads, runs] of [
+    ['0', 0],
+    ['1', 1],
+    ['0', 1],
+  ] as const) {
+    fixture.dynamic = { 'log.cleaner.threads': threads }
+    await fixture.write('t', times(40, 'a='))
+    await fixture.time.run(BACKOFF_MS * 2)
+    assert.equal(fixture.cleaner.runs.value, runs)
+  }
+  await fixture.stop()
+})
+
+test('a log that is truncated while the cleaner looks at others is not compacted in that round', async () => {
+  const fixture = new Fixture()
+  await fixture.start([topic('t', {})])
+  await fixture.write('t', ['a=1', 'b=1', 'c=1', 'd=1', 'e=1', 'f=1', 'g=1', 'h=1'])
+  await fixture.round()
+  await fixture.write('t', times(12, 'z='))
+  const partition = fixture.find('t')
+  const { log } = partition
+  const cutMeanwhile = async () => {
+    fixture.directory.checkpoints.cleanerOffsets.set('t', 0, 4)
+    await log.changes.truncateTo(4)
+    for (const key of ['a', 'b', 'c', 'd', ...times(8, 'x')]) {
+      log.append(keyedBatch([{ key, value: '2' }]), 0, { leaderEpoch: 1, appendTimeMs: NOW_MS })
+    }
+    log.roll()
+    await log.whenSynced()
+    return { firstMs: -1, largestMs: -1 }
+  }
+  const other = {
+    rules: { compacted: true, compaction: { maxLagMs: 1 } },
+    isOffline: false,
+    log: { isUsable: true, segmentCount: 1, activeBaseOffset: 0, segmentTimestamps: cutMeanwhile },
+  } as unknown as Partition
+  const all = [partition, other]
+  await fixture.until(fixture.cleanerOf(() => all.splice(0)).clean())
+  await fixture.round()
+  const offsets = (await fixture.until(readBatches(log))).filter((batch) => batch.readInt32BE(57) > 0)
+  assert.equal(Number(offsets[0]!.readBigInt64BE(0)), 4, 'of the key a the newest record alone is left')
+  await fixture.stop()
+})
+
+test('producers are read only of logs with a sealed segment, and other work runs in between', async () => {
+  const fixture = new Fixture()
+  const names = times(4, 'long').concat(times(4, 'short'))
+  const topics = names.map((name) => topic(name, { 'min.cleanable.dirty.ratio': '1' }))
+  await fixture.start(topics)
+  for (const name of names) {
+    const batch = keyedBatch([{ key: 'a', value: '1' }], { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+    const { log } = fixture.find(name)
+    log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
+    if (name.startsWith('long')) log.roll()
+    await fixture.until(log.whenSynced())
+  }
+  await fixture.stop({ isClean: true })
+  await fixture.start(topics)
+  const { disk, time } = fixture
+  const readFile = disk.readFile.bind(disk)
+  let readInTurn = 0
+  const reads: string[] = []
+  disk.readFile = (path) => {
+    if (path.endsWith('.snapshot')) {
+      reads.push(path)
+      assert.ok(++readInTurn <= 2, 'two slow reads in one turn')
+      time.endOfTurn(() => {
+        readInTurn = 0
+      })
+      time.stall(6)
+    }
+    return readFile(path)
+  }
+  await fixture.until(fixture.cleaner.clean())
+  assert.equal(reads.length, 4)
+  assert.ok(reads.every((path) => path.includes('long')))
+  await fixture.stop()
+})

@@ -1,0 +1,343 @@
+/**
+ * Decides when each compacted log is cleaned. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time,
+ * the dirtiest first. packages/storage/src/compaction/compact-log.ts does the work, in a thread. `cleaner-offset-checkpoint` holds where it
+ * ended.
+ *
+ * A log whose cleaning has failed is left alone until the next start, as in Kafka, unless the disk was only full. If a log
+ * is deleted or truncated during its cleaning, the cleaning is given up.
+ */
+
+import { Counter, Gauge } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import { JobError, type Threads } from '@ottla/base/threads'
+import { type Clock, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { DECOMPRESSED_BYTES_MAX } from '@ottla/protocol/records'
+import {
+  type CompactionLimits,
+  type CompactionOutcome,
+  compactLog,
+  type Log,
+  type LogDirectoryCheckpoints,
+  LogOfflineError,
+} from '@ottla/storage'
+import { BROKER_KEYS, type BrokerConfig } from '../../config.ts'
+import type { Partition } from '../partition.ts'
+import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
+
+const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
+/** What one step reads at least: with less, the overhead would be larger than the work. */
+const READ_BYTES_MIN = 16 * 1024
+/** The image of a broker with a session is not older than this. */
+const IMAGE_AGE_MS_MAX = 10_000
+/** After looking at logs for so long, the cleaner lets other work run: logs whose producers are not in memory are read from the disk. */
+const TURN_MS_MAX = 10
+/** How much longer than `delete.retention.ms` deletions stay for replicas that are absent: a long weekend. */
+const KEPT_FOR_ABSENT_MS = 3 * 24 * 60 * 60 * 1000
+/** Errors that may pass by themselves. */
+const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
+
+export interface LogCleanerOptions extends WithProbes {
+  readonly partitions: {
+    all(): Iterable<Partition>
+    checkpointsOf(partition: Partition): LogDirectoryCheckpoints
+  }
+  readonly threads: Threads
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly config: () => BrokerConfig
+  /** For the keys of the logs that are cleaned at a time. */
+  readonly mapBytesMax: () => number
+}
+
+interface Candidate {
+  readonly partition: Partition
+  /** The log that was looked at. After a failure the partition gets another log. */
+  readonly log: Log
+  readonly cleanable: CleanableLog
+}
+
+interface Cleaning {
+  readonly partition: Partition
+  readonly stop: AbortController
+}
+
+export class LogCleaner implements AsyncDisposable {
+  readonly runs = new Counter()
+  readonly failures = new Counter()
+  readonly bytesRead = new Counter()
+  readonly bytesWritten = new Counter()
+  readonly recordsRead = new Counter()
+  readonly recordsKept = new Counter()
+  /** The dirty ratio of the dirtiest log in the last round. */
+  readonly dirtyRatioMax = new Gauge()
+  readonly #options: LogCleanerOptions
+  readonly #uncleanable = new Set<Partition>()
+  /** They had deletions past their horizon at their last compaction that replicas out of sync may need. */
+  readonly #keeping = new Set<Partition>()
+  #cleaning: Cleaning | null = null
+  #timer: Timer | null = null
+  #round: Promise<void> = Promise.resolve()
+  #isStopped = false
+
+  constructor(options: LogCleanerOptions) {
+    this.#options = options
+  }
+
+  get uncleanableCount(): number {
+    return this.#uncleanable.size
+  }
+
+  get keepingDeletionsCount(): number {
+    return Array.from(this.#keeping).filter((partition) => outOfSync(partition).length > 0).length
+  }
+
+  /**
+   * Cleans from now on, until disposed. Does nothing without `log.cleaner.enable`, and pauses while `log.cleaner.threads` is
+   * 0.
+   */
+  start(): void {
+    if (this.#options.config().boolean('log.cleaner.enable')) this.#rest()
+  }
+
+  /** This broker no longer holds the partition. */
+  forget(partition: Partition): void {
+    if (this.#uncleanable.delete(partition)) {
+      const subject = `${partition.topicName}-${partition.index}`
+      this.#options.logger.debug('An uncleanable log is gone', taskFields('uncleanable-log', subject))
+    }
+    this.#keeping.delete(partition)
+    if (this.#cleaning?.partition === partition) this.#cleaning.stop.abort()
+  }
+
+  /** Cleans all logs that are due now. Resolves when that is done; never rejects. */
+  clean(): Promise<void> {
+    this.#round = this.#round.then(() => this.#cleanDue())
+    return this.#round
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopped = true
+    this.#timer?.cancel()
+    this.#cleaning?.stop.abort()
+    await this.#round
+  }
+
+  #rest(): void {
+    this.#timer = this.#options.timers.after(this.#options.config().int('log.cleaner.backoff.ms'), () => {
+      void this.clean().then(() => {
+        if (!this.#isStopped) this.#rest()
+      })
+    })
+  }
+
+  async #cleanDue(): Promise<void> {
+    // A log that could not be cleaned waits for the next round.
+    const tried = new Set<Partition>()
+    while (!this.#isStopped && this.#options.config().int('log.cleaner.threads') > 0) {
+      const candidate = await this.#dirtiest(tried)
+      if (candidate === null || this.#isStopped) return
+      if (!(await this.#clean(candidate))) tried.add(candidate.partition)
+    }
+  }
+
+  async #dirtiest(tried: ReadonlySet<Partition>): Promise<Candidate | null> {
+    let dirtiest: Candidate | null = null
+    let dirtyRatioMax = 0
+    const { clock, partitions } = this.#options
+    let turnMs = clock.monotonicMs()
+    for (const partition of partitions.all()) {
+      if (!partition.rules.compacted || tried.has(partition) || this.#uncleanable.has(partition)) continue
+      if (clock.monotonicMs() - turnMs >= TURN_MS_MAX) {
+        await nextTurn(this.#options.timers)
+        turnMs = clock.monotonicMs()
+      }
+      const { log } = partition
+      const cleanable = await this.#lookAt(partition)
+      if (cleanable === null) continue
+      dirtyRatioMax = Math.max(dirtyRatioMax, cleanable.dirtyRatio)
+      const isDirtier = dirtiest === null || cleanable.dirtyRatio > dirtiest.cleanable.dirtyRatio
+      if (isDirtier && isDue(cleanable, partition.rules.compaction)) dirtiest = { partition, log, cleanable }
+    }
+    this.dirtyRatioMax.set(dirtyRatioMax)
+    return dirtiest
+  }
+
+  async #lookAt(partition: Partition): Promise<CleanableLog | null> {
+    const { log, rules } = partition
+    const nowMs = this.#options.clock.wallMs()
+    try {
+      if (!isUsable(partition)) return null
+      if (await mustRoll(log, rules.compaction, nowMs)) log.roll()
+      if (log.segmentCount < 2 || !isUsable(partition)) return null
+      const checkpoint = this.#checkpointOf(partition)
+      const { lastStableOffset } = partition
+      return await cleanableLog(log, { rules: rules.compaction, checkpoint, lastStableOffset, nowMs })
+    } catch (error) {
+      // If the log was closed or went offline meanwhile, there is nothing to clean.
+      if (isUsable(partition) && !(error instanceof LogOfflineError)) this.#failed(partition, error)
+      return null
+    }
+  }
+
+  /** Returns whether the log was cleaned. */
+  async #clean({ partition, log, cleanable }: Candidate): Promise<boolean> {
+    const { threads, config, mapBytesMax, clock, probes } = this.#options
+    // Time has passed while the other logs were looked at.
+    if (!isUsable(partition) || log !== partition.log || log.isCutSince(cleanable.sources)) return false
+    const stop = new AbortController()
+    this.#cleaning = { partition, stop }
+    probes?.reach('cleaner.compacting')
+    const nowMs = clock.wallMs()
+    try {
+      const outcome = await compactLog(log, {
+        threads,
+        limits: limitsOf(partition, config(), mapBytesMax()),
+        nowMs,
+        deletionsDueMs: deletionsDueMs(partition, nowMs, this.#options),
+        signal: stop.signal,
+        isWanted: () => partition.rules.compacted,
+        ...cleanable,
+        bytesPerSecondMax: paceOf(config()),
+        onDeletionsRemoved: (endOffset) => this.#noteRemoved(partition, endOffset),
+      })
+      return await this.#ended(partition, outcome)
+    } catch (error) {
+      if (!(error instanceof LogOfflineError)) this.#failed(partition, error)
+      return false
+    } finally {
+      this.#cleaning = null
+    }
+  }
+
+  async #ended(partition: Partition, outcome: CompactionOutcome): Promise<boolean> {
+    if (outcome.kind !== 'compacted') return false
+    const { stats, nextDirtyOffset } = outcome
+    this.#options.probes?.reach('cleaner.compacted')
+    this.runs.add()
+    this.bytesRead.add(stats.bytesRead)
+    this.bytesWritten.add(stats.bytesWritten)
+    this.recordsRead.add(stats.recordsRead)
+    this.recordsKept.add(stats.recordsKept)
+    const { topicName: topic, index } = partition
+    this.#options.logger.info('Compacted a log', { topic, partition: index, nextDirtyOffset, ...stats })
+    this.#tellKept(partition, stats.deletionsKept)
+    const { removedDeletions, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
+    // A compacted log without a note would count as one of an earlier version, and may then lack any deletion.
+    removedDeletions.set(topic, index, partition.removedDeletions.endOffset)
+    cleanerOffsets.set(topic, index, nextDirtyOffset)
+    // The partition may be deleted meanwhile. If the second checkpoint is lost, the log is compacted once more.
+    await removedDeletions.flush()
+    await cleanerOffsets.flush()
+    return true
+  }
+
+  /** Resolves when it is durable that deletions below `endOffset` are removed. Rejects with DiskError. */
+  async #noteRemoved(partition: Partition, endOffset: number): Promise<void> {
+    const { removedDeletions } = this.#options.partitions.checkpointsOf(partition)
+    partition.removedDeletions.removedBelow(endOffset)
+    this.#options.probes?.reach('cleaner.tombstones-removed')
+    removedDeletions.set(partition.topicName, partition.index, partition.removedDeletions.endOffset)
+    await removedDeletions.flush()
+  }
+
+  /** Logs the first of the partitions that keep deletions for absent replicas; the metrics count all. */
+  #tellKept(partition: Partition, deletions: number): void {
+    const replicas = outOfSync(partition)
+    if (deletions === 0 || replicas.length === 0) {
+      this.#keeping.delete(partition)
+      return
+    }
+    const { topicName: topic, index } = partition
+    if (this.keepingDeletionsCount === 0) {
+      this.#options.logger.warn(
+        'Compacted partitions keep deletions that replicas out of sync still need, and grow: bring these brokers back, or move the replicas to others',
+        { topic, partition: index, deletions, replicas },
+      )
+    }
+    this.#keeping.add(partition)
+  }
+
+  #failed(partition: Partition, error: unknown): void {
+    const { topicName: topic, index } = partition
+    this.failures.add()
+    const fields = { topic, partition: index, error }
+    const code = error instanceof JobError || error instanceof DiskError ? error.code : null
+    if (code !== null && PASSING_CODES.has(code)) {
+      this.#options.logger.warn('Cannot compact a log now; trying again later', {
+        ...taskFields('log-cleaner'),
+        ...fields,
+      })
+      return
+    }
+    this.#uncleanable.add(partition)
+    this.#options.logger.error(
+      'Cannot compact a log, so it grows until the next start: check it with ottla log verify',
+      { ...taskFields('uncleanable-log', `${topic}-${index}`), ...fields },
+    )
+  }
+
+  #checkpointOf(partition: Partition): number | undefined {
+    return this.#options.partitions.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index)
+  }
+}
+
+function isUsable({ isOffline, log }: Partition): boolean {
+  return !isOffline && log.isUsable
+}
+
+function outOfSync({ image: { replicas, isr } }: Partition): number[] {
+  return replicas.filter((id) => !isr.includes(id))
+}
+
+/**
+ * The latest delete horizon whose tombstones and markers may go. Each replica compacts its own log, and one that has missed a
+ * deletion never hears of it again. So deletions stay while a replica is out of sync. Replicas in sync have all that is committed,
+ * and so all that is compacted.
+ *
+ * This broker may learn late that a replica has left the in-sync set. What was committed since has a later horizon than the
+ * change of the set, so it is not due before the image shows the change.
+ *
+ * Deletions do not wait for an absent replica for ever. When it comes back behind some that are gone, its leader makes it copy the
+ * partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
+ * begin anew again and again.
+ */
+function deletionsDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
+  if (partition.image.replicas.length === 1) return nowMs
+  if (partition.areAllInSync) return nowMs - (probes?.knob('cleaner.image-age-ms') ?? IMAGE_AGE_MS_MAX)
+  if (partition.leaderRole?.isAnyCatchingUp) return Number.NEGATIVE_INFINITY
+  return nowMs - (probes?.knob('cleaner.kept-for-absent-ms') ?? KEPT_FOR_ABSENT_MS)
+}
+
+function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: number): CompactionLimits {
+  const threads = Math.max(1, config.int('log.cleaner.threads'))
+  const { segmentBytes, segmentIndexBytes, indexIntervalBytes } = log.settings
+  return {
+    segmentBytes,
+    segmentIndexBytes,
+    indexIntervalBytes,
+    deleteRetentionMs: rules.compaction.deleteRetentionMs,
+    mapBytesMax: Math.floor(mapBytesMax / threads),
+    mapLoadFactor: loadFactorOf(config),
+    readBytes: Math.max(READ_BYTES_MIN, Math.floor(config.int('log.cleaner.io.buffer.size') / threads / 2)),
+    decompressedBytesMax: DECOMPRESSED_BYTES_MAX,
+  }
+}
+
+/**
+ * Kafka's documentation calls it a percentage, but the default is 0.9. So both 0.9 and 90 are accepted. With 0 or less no
+ * key would fit into the map: then the default holds.
+ */
+function loadFactorOf(config: BrokerConfig): number {
+  const written = Number(config.text(LOAD_FACTOR))
+  const factor = written > 1 ? written / 100 : written
+  return factor > 0 && factor <= 1 ? factor : Number(BROKER_KEYS.get(LOAD_FACTOR)!.defaultValue)
+}
+
+/** Operators who write 0 mean "no limit". Taken literally, nothing would ever be compacted. */
+function paceOf(config: BrokerConfig): number {
+  const bytesPerSecond = Number(config.text('log.cleaner.io.max.bytes.per.second'))
+  return bytesPerSecond > 0 ? bytesPerSecond : Number.POSITIVE_INFINITY
+}

@@ -1,0 +1,497 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred, seededRandom } from '@ottla/base'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { idOf, NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
+
+const INTERVAL_MS = 300_000
+const DELAY_MS = 60_000
+/** One batch of the tests fills a segment, more or less. */
+const SMALL_SEGMENTS = { 'internal.segment.bytes': '200' }
+const ONE_HOUR = { ...SMALL_SEGMENTS, 'retention.ms': '3600000' }
+
+async function fill(one: PartitionsFixture, batches: number, options: { index?: number; ageMs?: number } = {}) {
+  const { index = 0, ageMs = 0 } = options
+  for (let i = 0; i < batches; i++) {
+    const timestampMs = one.time.wallMs() - ageMs
+    await one.append(one.find('T', index), { valueBytes: 100, timestampsMs: [timestampMs] })
+  }
+}
+
+function segmentsOf(one: PartitionsFixture, index = 0): string[] {
+  return one.disk
+    .list(`/data/t-${index}`)
+    .filter(({ name }) => /\.log(\.deleted)?$/.test(name))
+    .map(({ name }) => name.replace(/^0+(?=\d)/, ''))
+}
+
+function deletionLines(one: PartitionsFixture): unknown[] {
+  return one.logger.lines
+    .filter(({ level, message }) => level === 'info' && message.startsWith('Deleted segments'))
+    .map(({ message, fields }) => [message, fields['segments'], fields['firstOffset'], fields['logStartOffset']])
+}
+
+test('segments older than retention.ms are renamed at the next check, and deleted after a delay', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: ONE_HOUR }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 3, { ageMs: 2 * 3_600_000 })
+  await fill(one, 2)
+  const partition = one.find('T')
+  await one.time.run(29_999)
+  assert.equal(partition.logStartOffset, 0, 'the first check waits half a minute')
+  await one.time.run(1)
+  assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [3, 5])
+  assert.deepEqual(segmentsOf(one), ['0.log.deleted', '1.log.deleted', '2.log.deleted', '3.log', '4.log'])
+  assert.deepEqual(deletionLines(one), [['Deleted segments that retention.ms does not keep', 3, 0, 3]])
+  await one.time.run(DELAY_MS)
+  assert.deepEqual(segmentsOf(one), ['3.log', '4.log'])
+  // The rest is as old when twelve more checks have come.
+  await one.time.run(13 * INTERVAL_MS)
+  assert.deepEqual([partition.logStartOffset, partition.logEndOffset, partition.log.bytes], [5, 5, 0])
+  assert.deepEqual(segmentsOf(one), ['5.log'], 'the active segment was sealed, and went as well')
+  assert.equal(one.partitions.retention.deletedSegments.time.value, 5)
+  assert.deepEqual(
+    [one.partitions.removalCount, partition.log.leaderEpochs.entries],
+    [0, [{ epoch: 0, startOffset: 5 }]],
+  )
+  await one.append(partition)
+  assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [5, 6], 'offsets go on')
+  partition.log.verify()
+})
+
+test('a timestamp in the future that keeps old records is told once', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: ONE_HOUR }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 1, { ageMs: -3_500_000 })
+  await fill(one, 1, { ageMs: 2 * 3_600_000 })
+  const warnings = () => one.logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields)
+  await one.time.run(3 * INTERVAL_MS)
+  const newestMs = NOW_MS + 3_500_000
+  assert.deepEqual(warnings(), [{ topic: 't', partition: 0, firstOffset: 0, newestMs }])
+  assert.equal(one.find('T').logStartOffset, 0)
+})
+
+test('producers that have written nothing for a day are forgotten', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  one.partitions.keepRetention(one.config)
+  await one.append(one.find('T'), { producerId: 7, baseSequence: 0 })
+  await one.time.run(24 * 3_600_000 - INTERVAL_MS)
+  assert.equal(one.find('T').log.producers.count, 1)
+  await one.time.run(2 * INTERVAL_MS)
+  assert.equal(one.find('T').log.producers.count, 0)
+})
+
+test('the oldest segments are deleted if a log has more than retention.bytes', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.bytes': '400' } }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 6)
+  const partition = one.find('T')
+  const segmentBytes = partition.log.bytes / 6
+  await one.time.run(30_000)
+  assert.equal(partition.log.bytes, 3 * segmentBytes, 'the last that has 400 bytes or more')
+  assert.equal(partition.logStartOffset, 3)
+  assert.equal(one.partitions.retention.deletedSegments.size.value, 3)
+  assert.equal(one.partitions.retention.deletedBytes.value, 3 * segmentBytes)
+})
+
+test('the next check obeys changed settings of the topic and of the broker', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 5)
+  await one.time.run(30_000)
+  assert.equal(one.find('T').logStartOffset, 0)
+  one.publish([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.bytes': '400' } }])
+  await one.time.run(INTERVAL_MS)
+  assert.equal(one.find('T').logStartOffset, 2)
+  const { broker, dynamic } = { broker: new Map(), dynamic: new Map([['log.retention.ms', '1000']]) }
+  one.config = one.config.withDynamic({ broker, cluster: dynamic })
+  one.publish([{ id: 'T', configs: SMALL_SEGMENTS }], new Map())
+  await one.time.run(INTERVAL_MS)
+  assert.equal(one.find('T').logStartOffset, 5)
+})
+
+test('a limit that is taken back while segments are deleted by it deletes no more of them', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1' } }])
+  await fill(one, 6, { ageMs: 1000 })
+  const { rename } = one.disk
+  one.disk.rename = (from, to) => {
+    rename.call(one.disk, from, to)
+    if (to.endsWith('1.log.deleted')) one.publish([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '-1' } }])
+  }
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.equal(one.find('T').logStartOffset, 2)
+  await one.stop()
+})
+
+test('without the delete policy, only segments below the log start are deleted', async () => {
+  for (const policy of ['compact', '']) {
+    const one = new PartitionsFixture()
+    const configs = { ...SMALL_SEGMENTS, 'retention.ms': '1', 'retention.bytes': '1', 'cleanup.policy': policy }
+    await one.open([{ id: 'T', configs: { ...configs, 'cleanup.policy': 'delete' } }])
+    await fill(one, 5)
+    one.publish([{ id: 'T', configs }])
+    await one.until(one.partitions.deleteRecords(one.find('T'), 2))
+    one.partitions.keepRetention(one.config)
+    await one.time.run(INTERVAL_MS)
+    assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.segmentCount], [2, 3], policy)
+  }
+})
+
+test('DeleteRecords moves the log start at once, and the segments below it are deleted later', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
+  await fill(one, 60)
+  assert.equal(await one.until(one.partitions.deleteRecords(one.find('T'), 55)), 55)
+  await one.time.settle()
+  assert.equal(one.find('T').log.segmentCount, 5, 'however many there are')
+  assert.deepEqual(deletionLines(one), [['Deleted segments below the log start offset', 55, 0, 55]])
+  await one.time.run(DELAY_MS)
+  assert.deepEqual(segmentsOf(one), ['55.log', '56.log', '57.log', '58.log', '59.log'])
+})
+
+test('the largest offset of several DeleteRecords in one turn wins, also after a crash', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  for (let batch = 0; batch < 10; batch++) await one.append(one.find('T'))
+  const all = [4, 9, 2].map((offset) => one.partitions.deleteRecords(one.find('T'), offset))
+  assert.deepEqual((await one.until(Promise.all(all))).at(-1), 9)
+  one.disk.crash()
+  await one.open([{ id: 'T' }])
+  assert.equal(one.find('T').logStartOffset, 9)
+})
+
+test('DeleteRecords does not delete old segments above its offset', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: ONE_HOUR }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 4, { ageMs: 2 * 3_600_000 })
+  await one.until(one.partitions.deleteRecords(one.find('T'), 2))
+  await one.time.settle()
+  assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.segmentCount], [2, 2])
+  await one.time.run(30_000)
+  assert.equal(one.find('T').logStartOffset, 4)
+})
+
+test('retention deletes no uncommitted records', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
+  await fill(one, 2, { ageMs: 5 })
+  one.disk.holdSyncs(`/data/t-0/${'0'.repeat(19)}2.log`)
+  const partition = one.find('T')
+  const buffer = testBatch({ valueBytes: 100, timestampsMs: [NOW_MS - 5] })
+  partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: INTERVAL_MS })
+  await one.time.settle()
+  assert.deepEqual([partition.highWatermark, partition.logEndOffset], [2, 3])
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.equal(partition.logStartOffset, 1, 'the segment behind the second one is not durable')
+  one.disk.releaseSyncs()
+  await one.time.run(INTERVAL_MS)
+  assert.equal(partition.logStartOffset, 3)
+})
+
+test('records without timestamps are as old as the last change of their file', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: ONE_HOUR }])
+  const partition = one.find('T')
+  const batch = { valueBytes: 100, timestampsMs: [-1] }
+  for (let i = 0; i < 2; i++) await one.append(partition, batch)
+  await one.time.run(3_600_000)
+  for (let i = 0; i < 2; i++) await one.append(partition, batch)
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.equal(partition.logStartOffset, 2)
+  await one.time.run(3_600_000 + INTERVAL_MS)
+  assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [4, 4])
+})
+
+test('after a start the newest timestamp of a segment is read from its index, or from its batches if the index is lost', async () => {
+  const one = new PartitionsFixture()
+  const topics = [{ id: 'T', configs: ONE_HOUR }]
+  await one.open(topics)
+  await fill(one, 2, { ageMs: 2 * 3_600_000 })
+  await fill(one, 2)
+  await one.stop()
+  const { directories } = one
+  one.disk.remove(`/data/t-0/${'0'.repeat(19)}1.timeindex`)
+  one.start()
+  assert.ok(directories.length > 0)
+  one.publish(topics)
+  await one.until(one.partitions.opened())
+  one.partitions.renameStrays()
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.segmentCount], [2, 2])
+})
+
+test('a partly written index does not make a segment older than it is', async () => {
+  const one = new PartitionsFixture()
+  const topics = [{ id: 'T', configs: { 'retention.ms': '3600000', 'index.interval.bytes': '0' } }]
+  await one.open(topics)
+  await fill(one, 2, { ageMs: 2 * 3_600_000 })
+  await fill(one, 2)
+  one.find('T').log.roll()
+  await fill(one, 1)
+  await one.stop()
+  one.disk.remove(`/data/t-0/${'0'.repeat(20)}.timeindex`)
+  await one.open(topics)
+  one.partitions.keepRetention(one.config)
+  const { totalBytes, usableBytes } = one.disk.space('/data')
+  // Room for its first entry.
+  one.disk.capacityBytes = totalBytes - usableBytes + 12
+  await one.time.run(30_000)
+  one.disk.capacityBytes = totalBytes
+  await one.time.run(INTERVAL_MS)
+  assert.equal(one.find('T').logStartOffset, 0)
+})
+
+test('files that could not be removed are removed at the next start, also after a clean stop', async () => {
+  const one = new PartitionsFixture()
+  const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
+  await one.open(topics)
+  await fill(one, 2, { ageMs: 5 })
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  one.disk.failNext({ operation: 'remove', path: `/data/t-0/${'0'.repeat(20)}.log.deleted`, code: 'EIO' })
+  await one.stop()
+  assert.ok(one.partitions.closedWhole)
+  one.directories[0]!.endUse(1)
+  const left = () => one.disk.list('/data/t-0').filter(({ name }) => name.endsWith('.deleted')).length
+  assert.equal(left(), 1)
+  await one.open(topics)
+  assert.equal(left(), 0)
+  await one.stop()
+})
+
+test('a check of many logs handles a few of them in a turn, and writes a bounded number of log lines', async () => {
+  const one = new PartitionsFixture({ paths: ['/one', '/two'] })
+  const partitions = 220
+  await one.open([{ id: 'T', partitions, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
+  for (let index = 0; index < partitions; index++) await fill(one, 2, { index, ageMs: 5 })
+  let removedInTurn = 0
+  let removedInTurnMost = 0
+  const { rename } = one.disk
+  one.disk.rename = (from, to) => {
+    if (to.endsWith('.log.deleted')) removedInTurnMost = Math.max(removedInTurnMost, ++removedInTurn)
+    rename.call(one.disk, from, to)
+  }
+  const { endOfTurn } = one.time
+  one.time.endOfTurn = (callback) =>
+    endOfTurn.call(one.time, () => {
+      removedInTurn = 0
+      callback()
+    })
+  one.disk.syncNames = (path) => {
+    one.disk.syncDirectory(path)
+    const synced = deferred<void>()
+    one.time.endOfTurn(synced.resolve)
+    return synced.promise
+  }
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.equal(one.partitions.retention.deletedSegments.time.value, 2 * partitions)
+  assert.ok(removedInTurnMost <= 8, `${removedInTurnMost} in one turn`)
+  const lines = deletionLines(one)
+  assert.equal(lines.length, 101)
+  assert.deepEqual(lines.at(-1)![0 as never], 'Deleted segments of more logs')
+  await one.stop()
+})
+
+test('on a full disk old segments are deleted, and the log stays online; the newest one waits for room', async () => {
+  const one = new PartitionsFixture()
+  const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
+  await one.open(topics)
+  await fill(one, 4, { ageMs: 5 })
+  one.partitions.keepRetention(one.config)
+  one.disk.capacityBytes = 0
+  await one.time.run(30_000 + DELAY_MS)
+  const partition = one.find('T')
+  assert.deepEqual([partition.isOffline, partition.logStartOffset, segmentsOf(one)], [false, 3, ['3.log']])
+  one.disk.crash()
+  await one.open(topics)
+  assert.equal(one.find('T').logStartOffset, 3, 'though no checkpoint says so')
+  one.partitions.keepRetention(one.config)
+  one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
+  await one.time.run(30_000)
+  assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.bytes], [4, 0])
+})
+
+test('a log that has filled its disk loses its old segments while it is offline, and comes back by that', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: { 'internal.segment.bytes': '300000', 'retention.ms': '3600000' } }])
+  const partition = one.find('T')
+  for (let i = 0; i < 4; i++) {
+    await one.append(partition, { valueBytes: 250_000, timestampsMs: [one.time.wallMs()] })
+    await one.time.run(1_200_000)
+  }
+  one.partitions.keepRetention(one.config)
+  const { totalBytes, usableBytes } = one.disk.space('/data')
+  one.disk.capacityBytes = totalBytes - usableBytes
+  await one.refused(partition, { valueBytes: 250_000 })
+  assert.deepEqual([partition.isOffline, partition.log.segmentCount], [true, 4])
+  await one.time.run(30_000 + DELAY_MS + 60_000)
+  const opened = one.find('T')
+  assert.deepEqual([opened.isOffline, opened.logStartOffset, opened.logEndOffset], [false, 2, 4])
+  await one.append(opened)
+  opened.log.verify()
+})
+
+test('DeleteRecords on a full disk deletes whole segments, and the rest when there is room', async () => {
+  const one = new PartitionsFixture()
+  const configs = { 'internal.segment.bytes': '1000' }
+  await one.open([{ id: 'T', configs }])
+  await fill(one, 20)
+  const partition = one.find('T')
+  const [, second, third] = partition.log.retainedSegments.map(({ baseOffset }) => baseOffset)
+  one.disk.capacityBytes = 0
+  assert.equal(await one.until(one.partitions.deleteRecords(partition, second!)), second, 'needs no checkpoint')
+  await assert.rejects(one.until(one.partitions.deleteRecords(partition, third! + 1)), { error: 'KAFKA_STORAGE_ERROR' })
+  assert.deepEqual([partition.isOffline, partition.logStartOffset], [false, third])
+  one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
+  assert.equal(await one.until(one.partitions.deleteRecords(partition, third! + 1)), third! + 1)
+})
+
+test('a start that DeleteRecords has moved into a segment stays after a crash, whatever retention deletes', async () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const one = new PartitionsFixture({ seed: `${seed}` })
+    const topics = [{ id: 'T', configs: { 'internal.segment.bytes': '1000', 'retention.bytes': '2000' } }]
+    await one.open(topics)
+    await fill(one, 8)
+    await one.until(one.partitions.deleteRecords(one.find('T'), 6))
+    await fill(one, 20)
+    one.partitions.keepRetention(one.config)
+    one.disk.crashAtOperation(one.disk.operations + 1 + seed)
+    await one.time.run(30_000).catch(() => {})
+    one.disk.crash()
+    await one.open(topics)
+    assert.ok(one.find('T').logStartOffset >= 6, `seed ${seed}`)
+  }
+})
+
+test('the start of a log that is being truncated is not moved later, when a checkpoint without it is written', async () => {
+  const one = new PartitionsFixture({ syncDelaysMs: [] })
+  const U = { id: 'U', name: 'u' }
+  await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }, U])
+  const [followed, led] = [one.find('T'), one.find('U')]
+  const batches = [testBatch({ count: 4 }), testBatch({ count: 6, baseOffset: 4 })]
+  await one.until(followed.followerRole.appendFetched(batches, { highWatermark: 4, logStartOffset: 0 }))
+  await one.append(led, { count: 5 })
+  one.disk.holdSyncs('/data/log-start-offset-checkpoint.tmp')
+  const truncated = followed.followerRole.truncateToShared({ epoch: 0, endOffset: 4 })
+  const [directory] = one.directories
+  const { retention } = one.partitions
+  const refused = assert.rejects(retention.deleteBelow({ partition: followed, directory: directory! }, 3), {
+    error: 'NOT_LEADER_OR_FOLLOWER',
+  })
+  const moved = retention.deleteBelow({ partition: led, directory: directory! }, 2)
+  await one.until(truncated)
+  one.disk.releaseSyncs()
+  await one.until(Promise.all([refused, moved]))
+  assert.deepEqual([followed.logStartOffset, led.logStartOffset], [0, 2])
+})
+
+test('a check skips logs that are offline or cannot lose a segment, and checks the others', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', partitions: 4, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
+  for (let index = 0; index < 4; index++) await fill(one, 2, { index, ageMs: 5 })
+  one.disk.failNext({ operation: 'sync', path: `/data/t-0/${'0'.repeat(19)}1.log`, code: 'EIO' })
+  await one
+    .find('T', 0)
+    .log.whenSynced()
+    .catch(() => {})
+  one.disk.failNext({ operation: 'rename', path: `/data/t-1/${'0'.repeat(20)}.log`, code: 'ENOSPC' })
+  one.disk.failNext({ operation: 'rename', path: `/data/t-2/${'0'.repeat(20)}.timeindex`, code: 'ENOSPC' })
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  for (const index of [1, 2]) {
+    const { isOffline, logStartOffset, log } = one.find('T', index)
+    assert.deepEqual([isOffline, logStartOffset, log.segmentCount], [false, 0, 3])
+    assert.equal((await readBatches(log)).length, 2, 'all can be read')
+  }
+  assert.deepEqual([one.find('T', 3).logStartOffset, one.find('T', 3).log.segmentCount], [2, 1])
+  await one.time.run(INTERVAL_MS)
+  for (const index of [1, 2]) assert.equal(one.find('T', index).logStartOffset, 2)
+})
+
+test('a topic that is deleted while its old segments wait for removal leaves no files, and its successor is not touched', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
+  await fill(one, 4)
+  await one.until(one.partitions.deleteRecords(one.find('T'), 3))
+  await one.time.run(10_000)
+  one.publish([])
+  one.publish([{ id: 'T2', configs: SMALL_SEGMENTS }])
+  await one.until(one.partitions.opened())
+  const successor = one.partitions.find(idOf('T2'), 0)!
+  for (let i = 0; i < 4; i++) await one.append(successor, { valueBytes: 100 })
+  await one.until(one.partitions.deleteRecords(successor, 2))
+  assert.deepEqual(one.names(), ['t-0', 't-0.#-delete'])
+  await one.time.run(50_000)
+  assert.deepEqual(segmentsOf(one), ['0.log.deleted', '1.log.deleted', '2.log', '3.log'], 'its own delay is not over')
+  await one.time.run(10_000)
+  assert.deepEqual(one.names(), ['t-0'])
+  assert.deepEqual(segmentsOf(one), ['2.log', '3.log'])
+  assert.equal(one.partitions.removalCount, 0)
+})
+
+test('segments that wait for their delay are removed when the broker stops', async () => {
+  const one = new PartitionsFixture()
+  const topics = [{ id: 'T', configs: SMALL_SEGMENTS }]
+  await one.open([...topics, { id: 'U', name: 'u' }])
+  one.partitions.keepRetention(one.config)
+  await fill(one, 4)
+  await one.until(one.partitions.deleteRecords(one.find('T'), 3))
+  one.publish(topics)
+  await one.stop()
+  assert.deepEqual([one.names(), segmentsOf(one)], [['t-0'], ['3.log']])
+  assert.equal(one.time.pendingTimers, 0)
+  assert.equal(one.partitions.closedWhole, true)
+})
+
+test('the segment jitter of a log stays the same when other settings change', async () => {
+  const one = new PartitionsFixture()
+  const jitter = { 'segment.jitter.ms': '1000000' }
+  await one.open([{ id: 'T', partitions: 2, configs: jitter }])
+  const drawn = () => [0, 1].map((index) => one.find('T', index).log.settings.segmentJitterMs)
+  const before = drawn()
+  assert.ok(before[0] !== before[1] && before.every((ms) => ms >= 0 && ms < 1_000_000), String(before))
+  one.publish([{ id: 'T', partitions: 2, configs: { ...jitter, 'retention.ms': '5' } }])
+  assert.deepEqual(drawn(), before)
+  one.publish([{ id: 'T', partitions: 2, configs: { ...jitter, 'segment.ms': '1000' } }])
+  assert.ok(
+    drawn().every((ms) => ms < 1000),
+    'never more than a segment covers',
+  )
+})
+
+test('after a crash at any point, a log starts at its reported start and has all records from there on', async () => {
+  await eachSeed({ file: import.meta.url, count: 120 }, async (seed) => {
+    const random = seededRandom(`retention ${seed}`)
+    const one = new PartitionsFixture({ seed: `retention ${seed}` })
+    const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1000' } }]
+    await one.open(topics)
+    const batches = 2 + random.below(6)
+    await fill(one, random.below(batches), { ageMs: 2000 })
+    while (one.find('T').logEndOffset < batches) await fill(one, 1)
+    one.partitions.keepRetention(one.config)
+    one.disk.crashAtOperation(one.disk.operations + 1 + random.below(60))
+    await one.time.run(30_000 + random.below(3) * DELAY_MS).catch(() => {})
+    const told = one.find('T').logStartOffset
+    one.disk.crash()
+    await one.open(topics)
+    const partition = one.find('T')
+    partition.log.verify()
+    assert.ok(partition.logStartOffset >= told, `starts at ${partition.logStartOffset}, was ${told}`)
+    assert.equal(partition.logEndOffset, batches)
+    const epoch = partition.log.leaderEpochs.epochAt(partition.logStartOffset)
+    assert.equal(epoch, 0, 'the epoch of the start is known')
+  })
+})

@@ -1,0 +1,501 @@
+/**
+ * Deletes segments that topics no longer keep, in all logs of the broker. packages/storage/src/retention.ts decides which. Producers that
+ * have written nothing for `producer.id.expiration.ms` are forgotten at the same time.
+ *
+ * Segments are removed one by one, each durably before the next (`LogChanges.removeOldest`). So retention needs no free space, and
+ * makes room on a full disk: also in a log that is offline because the disk had no room for its records. Only two things wait
+ * until there is some room:
+ *
+ * - The active segment is deleted only if a new one can follow it.
+ * - DeleteRecords moves the start of a log into the middle of a segment, and a checkpoint has to keep this start.
+ *
+ * Each log directory has its own checks, so that a slow disk does not hold up the others. A log that is closed, or is being
+ * truncated, or has failed for another reason, is left out until the next check.
+ *
+ * A check of a tiered log may wait for the object store. These checks have a queue and a timer of their own, so that an outage
+ * of the store delays neither the retention of other logs nor DeleteRecords.
+ */
+
+import { Counter, type Deferred, deferred, util } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { type Clock, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
+import {
+  CorruptLogError,
+  type Deletion,
+  datedByClosing,
+  decideRetention,
+  keptByFutureMs,
+  LogOfflineError,
+  RemoteLogError,
+  type RetainedSegment,
+  type RetentionReason,
+  type RetentionRules,
+} from '@ottla/storage'
+import type { Partition } from '../partition.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
+import type { PartitionRules } from '../topic-rules.ts'
+
+/** Logs of one directory that are checked at the same time. */
+const CHECKING_MAX = 4
+/** Logs that each of these looks at in one turn of the event loop. */
+const LOGS_PER_TURN_MAX = 25
+/** Log lines of one check. One more line counts the rest. */
+const LINES_PER_CHECK_MAX = 100
+
+const ONLY_BELOW_START: RetentionRules = { deletes: false, retentionMs: -1, retentionBytes: -1 }
+
+const MESSAGES: Readonly<Record<RetentionReason, string>> = {
+  'start offset': 'Deleted segments below the log start offset',
+  size: 'Deleted segments that retention.bytes does not keep',
+  time: 'Deleted segments that retention.ms does not keep',
+}
+
+/** The object store has these records. */
+const TIERED_MESSAGES: Readonly<Record<RetentionReason, string>> = {
+  ...MESSAGES,
+  size: 'Deleted copied segments that local.retention.bytes does not keep on this broker',
+  time: 'Deleted copied segments that local.retention.ms does not keep on this broker',
+}
+
+/** Between two warnings that this broker has no object store. */
+const STORELESS_INTERVAL_MS = 3_600_000
+
+const QUEUES = ['local', 'tiered'] as const
+type Queue = (typeof QUEUES)[number]
+
+interface Schedule {
+  readonly initialDelayMs: number
+  readonly intervalMs: number
+}
+
+export interface RetainedPartition {
+  readonly partition: Partition
+  readonly directory: LogDirectory
+}
+
+export interface LogRetentionOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly held: () => Iterable<RetainedPartition>
+}
+
+/** A log to look at. */
+interface Check extends RetainedPartition {
+  /** Only segments that end at or below this offset are deleted. Null: the topic's own rules hold. */
+  readonly belowOffset: number | null
+}
+
+/** A new start of a log that a client or the leader has asked for. */
+interface Move extends RetainedPartition {
+  readonly offset: number
+  readonly moved: Deferred<void>
+}
+
+/** What one check deletes from a log. */
+interface Decision {
+  readonly deletions: readonly Deletion[]
+  /** Whether the active segment is deleted as well. */
+  readonly rolls: boolean
+  /**
+   * The topic's rules that decided. If others hold meanwhile, the next check decides anew: a person may have taken back a limit that was a
+   * mistake, or the object store has to get the segments first.
+   */
+  readonly rules: Pick<PartitionRules, 'retention' | 'remote'>
+  /** `Log.truncations`: after another one the offsets may have other records. */
+  readonly truncations: number
+}
+
+export class LogRetention implements AsyncDisposable {
+  readonly #options: LogRetentionOptions
+  readonly deletedSegments: Readonly<Record<RetentionReason, Counter>> = {
+    'start offset': new Counter(),
+    size: new Counter(),
+    time: new Counter(),
+  }
+  readonly deletedBytes = new Counter()
+  readonly #timers = new Map<Queue, Timer>()
+  /** Settles when the last check of the queue has ended. Its next check begins then. */
+  readonly #checking: Record<Queue, Promise<void>> = { local: Promise.resolve(), tiered: Promise.resolve() }
+  #isStopped = false
+  /** The logs whose warning about a timestamp in the future was written, with the first offset of the segment. */
+  readonly #told = new WeakMap<Partition, number>()
+  #moves: Move[] = []
+  #storelessToldMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: LogRetentionOptions) {
+    this.#options = options
+  }
+
+  /** Checks all logs after the initial delay, and again each interval after a check has ended. */
+  start(schedule: Schedule): void {
+    for (const queue of QUEUES) this.#schedule(queue, schedule)
+  }
+
+  #schedule(queue: Queue, { initialDelayMs, intervalMs }: Schedule): void {
+    const timer = this.#options.timers.after(initialDelayMs, async () => {
+      await this.check(Array.from(this.#options.held()).filter((one) => queueOf(one) === queue))
+      if (!this.#isStopped) this.#schedule(queue, { initialDelayMs: intervalMs, intervalMs })
+    })
+    this.#timers.set(queue, timer)
+  }
+
+  /**
+   * Calls `deleteBelow` if the log begins below `offset`. Resolves with the log's start. Rejects with ProtocolError
+   * KAFKA_STORAGE_ERROR.
+   */
+  async advanceStart(held: RetainedPartition, offset: number): Promise<number> {
+    const { partition } = held
+    try {
+      if (offset > partition.logStartOffset) await this.deleteBelow(held, offset)
+    } catch (error) {
+      if (!(error instanceof DiskError || error instanceof LogOfflineError)) throw error
+      throw new ProtocolError('KAFKA_STORAGE_ERROR', undefined, { cause: error })
+    }
+    return partition.logStartOffset
+  }
+
+  /**
+   * Moves the start of the log to `offset`. When the promise resolves, the new start is saved on disk; the old segments are
+   * deleted later. All calls of one turn share one write of the checkpoint. Rejects with DiskError, LogOfflineError, and with
+   * ProtocolError for a log that is truncated meanwhile.
+   */
+  deleteBelow(held: RetainedPartition, offset: number): Promise<void> {
+    const moved = deferred<void>()
+    if (this.#moves.push({ ...held, offset, moved }) === 1) this.#options.timers.endOfTurn(() => this.#moveStarts())
+    return moved.promise
+  }
+
+  #moveStarts(): void {
+    // A log may have several moves. The largest offset comes last.
+    const moves = this.#moves.toSorted((left, right) => left.offset - right.offset)
+    this.#moves = []
+    for (const [directory, own] of Map.groupBy(moves, (move) => move.directory)) void this.#moveStartsIn(directory, own)
+  }
+
+  async #moveStartsIn(directory: LogDirectory, moves: readonly Move[]): Promise<void> {
+    const { movable = [], late = [] } = Object.groupBy(moves, (move) => (isMovable(move) ? 'movable' : 'late'))
+    // Their log may be whole again when the checkpoint is written, but this start is not in it.
+    for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
+    try {
+      await directory.checkpoints.raiseStarts(
+        movable.map(({ partition: { topicName: topic, index: partition, logStart }, offset }) => {
+          return { topic, partition, offset, hasRemoteStart: logStart.hasRemoteStart }
+        }),
+      )
+    } catch (error) {
+      return this.#moveWithoutCheckpoint(movable, error)
+    }
+    for (const move of movable) moveStart(move)
+    await this.#removeBelow(movable)
+  }
+
+  /** A full disk takes no checkpoint. But whole segments can be deleted, and then there is room a while later. */
+  async #moveWithoutCheckpoint(moves: readonly Move[], error: unknown): Promise<void> {
+    await this.#removeBelow(moves)
+    for (const { partition, offset, moved } of moves) {
+      if (partition.logStartOffset >= offset) moved.resolve()
+      else moved.reject(error)
+    }
+  }
+
+  /** The other rules wait for the regular check. */
+  #removeBelow(moves: readonly Move[]): Promise<void> {
+    const last = new Map(moves.map((move) => [move.partition, move]))
+    const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset }))
+    return this.#enqueue('local', checks)
+  }
+
+  /** Deletes what these logs no longer keep; never rejects. */
+  async check(held: Iterable<RetainedPartition>): Promise<void> {
+    const all = Array.from(held, (one) => ({ ...one, belowOffset: null }))
+    this.#tellStoreless(all.filter(isStoreless))
+    await Promise.all(Array.from(Map.groupBy(all, queueOf), ([queue, checks]) => this.#enqueue(queue, checks)))
+  }
+
+  #tellStoreless([first, ...more]: readonly Check[]): void {
+    const { clock, logger } = this.#options
+    const nowMs = clock.monotonicMs()
+    if (first === undefined || nowMs - this.#storelessToldMs < STORELESS_INTERVAL_MS) return
+    this.#storelessToldMs = nowMs
+    logger.warn(
+      'This broker has no object store, but partitions of tiered topics: their records stay on its disk until retention.… is over, and older ones cannot be read here. Start it with remote.log.storage.system.enable=true, and with object.store as on the other brokers',
+      { partitions: 1 + more.length, topic: first.partition.topicName },
+    )
+  }
+
+  /** Resolves when the last deletion has ended. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isStopped = true
+    for (const timer of this.#timers.values()) timer.cancel()
+    await Promise.all(Object.values(this.#checking))
+  }
+
+  #enqueue(queue: Queue, checks: readonly Check[]): Promise<void> {
+    const ended = this.#checking[queue].then(() => this.#check(checks)).catch((error) => this.#failed(error))
+    this.#checking[queue] = ended
+    return ended
+  }
+
+  async #check(checks: readonly Check[]): Promise<void> {
+    const lines = new BoundedLines(this.#options.logger)
+    const directories = Map.groupBy(checks, ({ directory }) => directory)
+    const checking = Array.from(directories.values(), (own) => {
+      const next = own.values()
+      return Array.from({ length: CHECKING_MAX }, () => this.#checkEach(next, lines))
+    })
+    // The next check begins when all of these have ended.
+    const outcomes = await Promise.allSettled(checking.flat())
+    lines.end()
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  /** One after the other. Several calls share the iterator. */
+  async #checkEach(checks: Iterator<Check>, lines: BoundedLines): Promise<void> {
+    let count = 0
+    for (let next = checks.next(); !next.done && !this.#isStopped; next = checks.next()) {
+      const one = next.value
+      one.partition.log.forgetExpiredProducers()
+      await this.#unlessDiskFails(one, () => this.#clean(one, lines))
+      if (++count % LOGS_PER_TURN_MAX === 0) await nextTurn(this.#options.timers)
+    }
+  }
+
+  async #clean(check: Check, lines: BoundedLines): Promise<void> {
+    const { log } = check.partition
+    const decision = await this.#decide(check)
+    if (decision === null) return this.#tellFuture(check, lines)
+    if (decision.rolls) log.roll()
+    if (isStoreless(check)) return this.#expireStoreless(check, decision.deletions.at(-1)!.endOffset)
+    const { truncations, rules } = decision
+    const keptFrom = check.partition.isTiered && check.belowOffset === null ? await this.#copiedEnd(check) : Infinity
+    for (const { reason, endOffset } of decision.deletions) {
+      await this.#remove(check, { reason, endOffset: Math.min(endOffset, keptFrom), truncations, rules }, lines)
+    }
+  }
+
+  /** The partition then begins there, also for the object store. Followers hear of it from their leader. */
+  #expireStoreless(check: Check, endOffset: number): void {
+    const { partition } = check
+    if (!partition.isLeader || endOffset <= partition.logStartOffset) return
+    // It ends after this check.
+    void this.#unlessDiskFails(check, () => this.deleteBelow(check, endOffset))
+  }
+
+  /** With tiered storage the log loses what is copied. remote-writer.ts deletes what the partition no longer keeps. */
+  async #copiedEnd({ partition, directory }: Check): Promise<number> {
+    try {
+      const endOffset = (await partition.remote?.copiedEndOffset()) ?? 0
+      // The start of the partition would move with that of the log.
+      if (partition.knownStartOffset === null) return 0
+      const place = { topic: partition.topicName, partition: partition.index }
+      const { checkpoints } = directory
+      if (
+        endOffset > partition.log.logStartOffset &&
+        checkpoints.remoteStarts.get(place.topic, place.partition) === undefined
+      ) {
+        // Otherwise the partition would seem to begin with the log after a crash.
+        checkpoints.noteRemoteStart(place, partition.logStartOffset)
+        await checkpoints.remoteStarts.flush()
+      }
+      return endOffset
+    } catch (error) {
+      // The object store is away, and was logged there.
+      if (error instanceof RemoteLogError) return 0
+      throw error
+    }
+  }
+
+  /** Otherwise nobody would know why the disk fills. */
+  #tellFuture({ partition }: Check, lines: BoundedLines): void {
+    const segments = partition.log.retainedSegments
+    const nowMs = this.#options.clock.wallMs()
+    const futureMs = keptByFutureMs({ segments }, partition.rules.retention, nowMs)
+    const firstOffset = segments[0]!.baseOffset
+    if (futureMs === null || this.#told.get(partition) === firstOffset) return
+    this.#told.set(partition, firstOffset)
+    const fields = { topic: partition.topicName, partition: partition.index, firstOffset, newestMs: futureMs }
+    lines.write(
+      'warn',
+      'Old records are kept because a record in the oldest segment has a timestamp in the future: delete the records up to it, and limit such timestamps with message.timestamp.after.max.ms',
+      fields,
+    )
+  }
+
+  /** Null if nothing is deleted. */
+  async #decide({ belowOffset, directory, partition }: Check): Promise<Decision | null> {
+    const { log } = partition
+    for (let asked = -1; log.changes.canShrink; ) {
+      const nowMs = this.#options.clock.wallMs()
+      const hasCopies = partition.isTiered && partition.remote !== null
+      const segments = hasCopies ? datedByClosing(log.retainedSegments, nowMs) : log.retainedSegments
+      const { logEndOffset, highWatermark } = partition
+      const logStartOffset = Math.max(log.logStartOffset, belowOffset ?? 0)
+      // remote-writer.ts ends the segments of diskless partitions.
+      const canRoll = log.canRoll && !directory.isOffline && !partition.rules.isDiskless
+      const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
+      const rules = belowOffset === null ? rulesOf(partition) : ONLY_BELOW_START
+      const verdict = decideRetention(now, rules, nowMs)
+      if (verdict.kind === 'decided') {
+        return verdict.deletions.length === 0
+          ? null
+          : { ...verdict, rules: limitsOf(partition), truncations: log.truncations }
+      }
+      // The segment was written to while its newest timestamp was read.
+      if (verdict.segment === asked) return null
+      asked = verdict.segment
+      await log.learnRetentionTime(asked)
+    }
+    return null
+  }
+
+  async #remove(
+    held: RetainedPartition,
+    { reason, endOffset, truncations, rules }: Deletion & Pick<Decision, 'truncations' | 'rules'>,
+    lines: BoundedLines,
+  ): Promise<void> {
+    const { partition } = held
+    const { log } = partition
+    const removed: RetainedSegment[] = []
+    const holds = (): boolean => reason === 'start offset' || util.isDeepStrictEqual(rules, limitsOf(partition))
+    const mayRemove = (): boolean =>
+      log.changes.canShrink && log.truncations === truncations && holds() && !this.#isStopped
+    try {
+      while (mayRemove()) {
+        const movesStart = partition.logStart.hasRemoteStart && !partition.isTiered
+        if (movesStart && !(await saveNextStart(held, { endOffset, mayRemove }))) break
+        const segment = await partition.logStart.removeOldestSegment(endOffset)
+        if (segment === null) break
+        removed.push(segment)
+      }
+    } finally {
+      if (removed.length > 0) this.#count(partition, { reason, removed }, lines)
+    }
+  }
+
+  #count(
+    { topicName: topic, index, logStartOffset, isTiered }: Partition,
+    { reason, removed }: { reason: RetentionReason; removed: readonly RetainedSegment[] },
+    lines: BoundedLines,
+  ): void {
+    const bytes = removed.reduce((sum, segment) => sum + segment.bytes, 0)
+    this.deletedSegments[reason].add(removed.length)
+    this.deletedBytes.add(bytes)
+    const deleted = { segments: removed.length, bytes, firstOffset: removed[0]!.baseOffset }
+    lines.write('info', (isTiered ? TIERED_MESSAGES : MESSAGES)[reason], {
+      topic,
+      partition: index,
+      ...deleted,
+      logStartOffset,
+    })
+  }
+
+  /** A disk error in one log does not stop the retention of the others. */
+  async #unlessDiskFails({ partition }: RetainedPartition, run: () => Promise<void>): Promise<void> {
+    try {
+      await run()
+    } catch (error) {
+      if (!(error instanceof Error) || !isDiskFailure(error)) throw error
+      const fields = { topic: partition.topicName, partition: partition.index, error }
+      this.#options.logger.warn(
+        'Cannot delete old segments of a log: the next check tries again. They take space until then',
+        { ...taskFields('log-retention'), ...fields },
+      )
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#options.logger.error(
+      'A retention check failed: old records stay until the next one. Please report this error',
+      { ...taskFields('log-retention'), error },
+    )
+  }
+}
+
+/**
+ * Saves the start that an untiered log has without its oldest segment. Tiering may be enabled before the next checkpoint, or while this broker
+ * is down, and the removed offsets would then count as a gap. Resolves to false if the segment stays.
+ */
+async function saveNextStart(
+  { partition, directory: { checkpoints } }: RetainedPartition,
+  { endOffset, mayRemove }: { readonly endOffset: number; readonly mayRemove: () => boolean },
+): Promise<boolean> {
+  const { topicName: topic, index, log } = partition
+  const { remoteStarts } = checkpoints
+  const offset = log.retainedSegments[1]?.baseOffset
+  if (offset === undefined || offset > endOffset) return false
+  checkpoints.noteRemoteStart({ topic, partition: index }, offset)
+  try {
+    await remoteStarts.flush()
+  } catch (error) {
+    // Retention must work on a full disk. The periodic checkpoint retries, and logs the error.
+    if (!(error instanceof DiskError)) throw error
+  }
+  if (mayRemove()) return true
+  if (remoteStarts.get(topic, index) === offset) remoteStarts.set(topic, index, partition.logStartOffset)
+  return false
+}
+
+function queueOf({ partition }: RetainedPartition): Queue {
+  return partition.isTiered ? 'tiered' : 'local'
+}
+
+/** `remote.log.storage.system.enable` is missing on this broker. */
+function isStoreless({ partition, belowOffset }: Check): boolean {
+  return belowOffset === null && partition.isTiered && partition.remote === null
+}
+
+function rulesOf(partition: Partition): RetentionRules {
+  const { remote, retention } = partition.rules
+  if (remote === null) return retention
+  if (partition.remote !== null) return remote.local
+  // Older records that only the object store has may have newer timestamps. The limit of bytes counts from the newest record on.
+  const hasAll = (partition.knownStartOffset ?? 0) >= partition.log.logStartOffset
+  return hasAll ? retention : { ...retention, retentionMs: -1 }
+}
+
+function limitsOf({ rules: { retention, remote } }: Partition): Decision['rules'] {
+  return { retention, remote }
+}
+
+/** Time has passed since the request, and passes again until the new start is durable: the log may have been truncated. */
+function isMovable({ partition, offset }: Move): boolean {
+  return !partition.log.changes.isTruncating && offset <= partition.logEndOffset
+}
+
+function moveStart(move: Move): void {
+  const { partition, offset, moved } = move
+  try {
+    if (!isMovable(move)) throw new ProtocolError('NOT_LEADER_OR_FOLLOWER')
+    if (offset > partition.logStartOffset) partition.logStart.advance(offset)
+    moved.resolve()
+  } catch (error) {
+    moved.reject(error)
+  }
+}
+
+function isDiskFailure(error: Error): boolean {
+  return error instanceof DiskError || error instanceof LogOfflineError || error instanceof CorruptLogError
+}
+
+/** Writes the log lines of one check, up to a limit. */
+class BoundedLines {
+  readonly #logger: Logger
+  #count = 0
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  write(level: 'info' | 'warn', message: string, fields: { readonly [name: string]: unknown }): void {
+    this.#count++
+    if (this.#count <= LINES_PER_CHECK_MAX) this.#logger[level](message, fields)
+  }
+
+  end(): void {
+    const untold = this.#count - LINES_PER_CHECK_MAX
+    if (untold > 0) this.#logger.info('Deleted segments of more logs', { lines: untold })
+  }
+}

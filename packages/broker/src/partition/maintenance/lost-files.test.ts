@@ -1,0 +1,219 @@
+/** Files that are taken away from a broker that runs, and what it does at its next start. */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { FailedLog, FailedLogs } from '../../cluster/commands/partition-commands.ts'
+import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
+import { RETRY_MS_MAX } from '../storage/offline-logs.ts'
+
+const SEGMENT = '00000000000000000000.log'
+const SOON_MS = 3000
+
+/** What takes the files of partition t-0 away. */
+const LOSSES: Readonly<Record<string, (one: PartitionsFixture) => Promise<void> | void>> = {
+  'its directory': (one) => one.disk.removeTree('/data/t-0'),
+  'its directory, made again empty': async (one) => {
+    await one.disk.removeTree('/data/t-0')
+    one.disk.makeDirectory('/data/t-0')
+  },
+  'its directory, by another name': (one) => one.disk.rename('/data/t-0', '/data/old'),
+  'its segment': (one) => one.disk.remove(`/data/t-0/${SEGMENT}`),
+  "its segment's bytes": (one) => one.disk.open(`/data/t-0/${SEGMENT}`).truncate(0),
+}
+
+/** Its controller takes every report of failed logs into `told`. */
+async function open(topics: readonly TestTopic[], told: FailedLog[] = []): Promise<PartitionsFixture> {
+  const one = new PartitionsFixture()
+  const { controller, ...cluster } = one.cluster
+  const reportFailedLogs = async ({ logs }: FailedLogs): Promise<null> => {
+    told.push(...logs)
+    return null
+  }
+  const noone = { onRefused: () => {}, onSilent: () => {}, onHeard: () => {} }
+  one.cluster = { ...cluster, ...noone, controller: { ...controller, reportFailedLogs } }
+  await one.open(topics)
+  one.partitions.lostFiles.start()
+  return one
+}
+
+/** What was told as an error, with the paths that it names. */
+function errors(one: PartitionsFixture): string[] {
+  const causes = (error: unknown): string => (error instanceof Error ? `${error.message} ${causes(error.cause)}` : '')
+  return one.logger.lines
+    .filter(({ level }) => level === 'error')
+    .map(({ message, fields }) => `${message} ${causes(fields['error'])} ${JSON.stringify(fields)}`)
+}
+
+for (const [what, take] of Object.entries(LOSSES)) {
+  test(`a partition that has lost ${what} fails within seconds, reports it once, and does not continue with an empty log`, async () => {
+    const one = await open([{ id: 'T' }, { id: 'U', name: 'u' }])
+    for (const id of ['T', 'U']) await one.append(one.find(id), { count: 3 })
+    await take(one)
+    await one.time.run(SOON_MS)
+    await one.refused(one.find('T'))
+    await one.time.run(3 * RETRY_MS_MAX)
+    await one.refused(one.find('T'))
+    assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
+    const told = errors(one)
+    assert.equal(told.length, 1, `${told}`)
+    assert.match(told[0]!, /\/data\/t-0\/0{20}\.log" was removed/)
+    await one.append(one.find('U'))
+    await one.stop()
+    assert.equal(one.time.pendingTimers, 0)
+  })
+}
+
+test('an idle partition that has lost its files is noticed too', async () => {
+  const one = await open([{ id: 'T' }])
+  await one.time.run(10 * SOON_MS)
+  await one.disk.removeTree('/data/t-0')
+  await one.time.run(SOON_MS)
+  assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
+})
+
+test('a partition whose files are put back is served again, with all acknowledged records', async () => {
+  const one = await open([{ id: 'T' }])
+  await one.append(one.find('T'), { count: 3 })
+  one.disk.rename('/data/t-0', '/data/old')
+  await one.time.run(2 * RETRY_MS_MAX)
+  await one.refused(one.find('T'))
+  one.disk.rename('/data/old', '/data/t-0')
+  await one.time.run(2 * RETRY_MS_MAX)
+  assert.equal(one.find('T').logEndOffset, 3)
+  await one.append(one.find('T'))
+})
+
+test('a single replica whose files are gone at a start continues with an empty log, and the broker reports it', async () => {
+  for (const take of [LOSSES['its directory']!, LOSSES['its segment']!]) {
+    const one = await open([{ id: 'T' }])
+    await one.append(one.find('T'), { count: 3 })
+    await one.until(one.partitions.health.checkpoint())
+    await take(one)
+    await one.time.run(SOON_MS)
+    await one.stop()
+    one.logger.lines.length = 0
+    await one.open([{ id: 'T' }])
+    assert.equal(one.find('T').logEndOffset, 0)
+    await one.append(one.find('T'))
+    assert.match(`${errors(one)}`, /t-0/)
+  }
+})
+
+test('a replica that lost its files starts with an empty log once it is no longer in sync', async () => {
+  const told: FailedLog[] = []
+  const one = await open([{ id: 'T', replicas: [2, 1] }], told)
+  await one.disk.removeTree('/data/t-0')
+  await one.time.run(2 * RETRY_MS_MAX)
+  assert.equal(one.partitions.isOffline(idOf('T'), 0), true, 'it may be elected')
+  assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: 0, isLost: true, knownEpoch: 0 })
+  one.publish([{ id: 'T', replicas: [2, 1], isr: [2] }])
+  await one.time.run(2 * RETRY_MS_MAX)
+  assert.equal(one.partitions.isOffline(idOf('T'), 0), false)
+  assert.equal(one.find('T').logEndOffset, 0)
+})
+
+test('an in-sync replica whose files are gone at a start does not continue with an empty log', async () => {
+  const told: FailedLog[] = []
+  const one = await open([{ id: 'T' }], told)
+  await one.append(one.find('T'), { count: 3 })
+  await one.until(one.partitions.health.checkpoint())
+  await one.stop()
+  await one.disk.removeTree('/data/t-0')
+  await one.open([{ id: 'T', replicas: [1, 2] }])
+  assert.equal(one.partitions.find(idOf('T'), 0), undefined)
+  await one.time.run(RETRY_MS_MAX)
+  assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
+  assert.equal(errors(one).length, 1, 'it is told once')
+  one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
+  await one.time.run(RETRY_MS_MAX)
+  assert.equal(one.find('T').logEndOffset, 0)
+})
+
+test('a replica that lacks durable records at a start is not taken into use while it could be elected instead of others', async () => {
+  const path = `/data/t-0/${SEGMENT}`
+  for (const isEmpty of [true, false]) {
+    const told: FailedLog[] = []
+    const one = await open([{ id: 'T' }], told)
+    for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
+    await one.until(one.partitions.health.checkpoint())
+    one.disk.crash()
+    if (isEmpty) one.disk.remove(path)
+    else one.disk.replaceFile(path, one.disk.readFile(path).subarray(0, -1))
+    await one.open([{ id: 'T', replicas: [1, 2] }])
+    assert.equal(one.partitions.find(idOf('T'), 0), undefined)
+    await one.time.run(RETRY_MS_MAX)
+    assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
+    one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
+    await one.time.run(RETRY_MS_MAX)
+    assert.equal(one.find('T').logEndOffset, isEmpty ? 0 : 2)
+  }
+})
+
+test('what is left of a damaged log goes on at once if no other replica has more', async () => {
+  const one = await open([{ id: 'T' }])
+  for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
+  await one.until(one.partitions.health.checkpoint())
+  one.disk.crash()
+  const path = `/data/t-0/${SEGMENT}`
+  one.disk.replaceFile(path, one.disk.readFile(path).subarray(0, -1))
+  await one.open([{ id: 'T', replicas: [1, 2], isr: [1] }])
+  assert.equal(one.find('T').logEndOffset, 2)
+})
+
+test('a topic that was made anew has lost nothing, although a full disk has kept the checkpoints of the deleted one', async () => {
+  const told: FailedLog[] = []
+  const one = await open([{ id: 'T' }], told)
+  await one.append(one.find('T'), { count: 3 })
+  await one.until(one.partitions.health.checkpoint())
+  await one.stop()
+  one.disk.rename('/data/t-0', `/data/t-0.${'a'.repeat(32)}-delete`)
+  await one.open([{ id: 'U', replicas: [1, 2] }])
+  await one.time.run(RETRY_MS_MAX)
+  assert.deepEqual(told, [])
+  assert.equal(one.find('U').logEndOffset, 0)
+})
+
+test('a broker stops within seconds after all its log directories were emptied', async () => {
+  for (const what of ['the directory', 'all in it']) {
+    const one = await open([{ id: 'T' }])
+    one.directories[0]!.identify({ clusterId: 'c', nodeId: 1 })
+    await one.append(one.find('T'))
+    await one.disk.removeTree('/data')
+    if (what === 'all in it') one.disk.makeDirectory('/data')
+    await one.time.run(SOON_MS)
+    assert.match(`${one.failures[0]}`, /"\/data" were removed/, what)
+    await one.stop()
+    assert.equal(one.partitions.closedWhole, false)
+  }
+})
+
+test('each second a bounded number of partitions is checked, and each has its turn', async () => {
+  const one = await open([{ id: 'T', partitions: 1200 }])
+  const stat = one.disk.stat.bind(one.disk)
+  let looks = 0
+  one.disk.stat = (path) => {
+    looks++
+    return stat(path)
+  }
+  await one.time.run(10_000)
+  assert.ok(looks >= 3000 && looks <= 5000, `${looks} in ten seconds`)
+  await one.disk.removeTree('/data/t-1199')
+  await one.time.run(SOON_MS)
+  assert.equal(one.partitions.isOffline(idOf('T'), 1199), true)
+})
+
+test('a broker stops if its metadata were removed, even if other log directories still work', async () => {
+  const one = new PartitionsFixture({ paths: ['/first', '/second'] })
+  await one.open([{ id: 'T' }])
+  for (const directory of one.directories) directory.identify({ clusterId: 'c', nodeId: 1 })
+  one.partitions.lostFiles.start()
+  await one.disk.removeTree('/second')
+  await one.time.run(SOON_MS)
+  assert.deepEqual(one.failures, [])
+  await one.disk.removeTree('/first')
+  one.disk.makeDirectory('/first')
+  one.disk.makeDirectory('/second')
+  one.directories[1]!.works()
+  await one.time.run(SOON_MS)
+  assert.match(`${one.failures[0]}`, /"\/first" were removed/)
+})

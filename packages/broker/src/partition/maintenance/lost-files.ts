@@ -1,0 +1,108 @@
+/**
+ * Finds logs whose files were removed while the broker runs: by a cleaner of /tmp, by an `rm`, or because a volume is no
+ * longer mounted. The kernel lets a process go on with a deleted file that it has open. So no write and no sync would fail,
+ * and the acknowledged records would be lost when the process ends.
+ *
+ * Each second up to 500 logs are checked, one after the other. Each costs one `stat` of its newest segment. No request waits
+ * for it. The files of the journals are checked, too.
+ */
+import { type Disk, DiskError } from '@ottla/base/disk'
+import type { Timer, Timers } from '@ottla/base/time'
+import type { PartitionImage } from '@ottla/metadata'
+import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
+import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
+import type { Held } from '../held-partitions.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
+
+const INTERVAL_MS = 1000
+/** Logs that are checked in one interval, and in one turn of the event loop. */
+const LOGS_MAX = 500
+const LOGS_PER_TURN_MAX = 50
+
+export interface LostFilesOptions {
+  readonly disk: Disk
+  readonly directories: readonly LogDirectory[]
+  readonly held: () => Iterable<Held>
+  readonly timers: Timers
+  /** The `meta.properties` of the directory was deleted. */
+  readonly onEmptied: (directory: LogDirectory) => void
+}
+
+export class LostFiles implements Disposable {
+  readonly #options: LostFilesOptions
+  #timer: Timer | null = null
+  /** The logs that this round has not checked yet. */
+  #round: Iterator<Held> | null = null
+  #isOver = false
+
+  constructor(options: LostFilesOptions) {
+    this.#options = options
+  }
+
+  /** Checks from now on, until disposed. */
+  start(): void {
+    this.#timer = this.#options.timers.after(INTERVAL_MS, () => {
+      for (const directory of this.#options.directories) {
+        if (directory.isEmptied) this.#options.onEmptied(directory)
+        directory.journal?.checkFiles()
+      }
+      this.#look(LOGS_MAX)
+      this.start()
+    })
+  }
+
+  [Symbol.dispose](): void {
+    this.#isOver = true
+    this.#timer?.cancel()
+  }
+
+  #look(left: number): void {
+    if (this.#isOver) return
+    this.#round ??= this.#options.held()[Symbol.iterator]()
+    for (let count = 0; count < LOGS_PER_TURN_MAX; count++) {
+      const next = this.#round.next()
+      if (next.done) {
+        this.#round = null
+        return
+      }
+      this.#lookAt(next.value.partition.log)
+    }
+    if (left > LOGS_PER_TURN_MAX) this.#options.timers.endOfTurn(() => this.#look(left - LOGS_PER_TURN_MAX))
+  }
+
+  #lookAt(log: Log): void {
+    const path = log.isUsable ? lostFileOf(log, this.#options.disk) : null
+    if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker runs`, 'ENOENT'))
+  }
+}
+
+/**
+ * The path of the log's newest segment if the file is gone, or is empty although records were written to it. Otherwise null.
+ */
+export function lostFileOf(log: Log, disk: Disk): string | null {
+  // It may have failed between the removal of its segments and the next one.
+  if (log.changes.isPartlyTruncated) return null
+  const path = `${log.directory}/${fileName(log.activeBaseOffset, LOG_SUFFIX)}`
+  try {
+    const file = disk.stat(path)
+    const isThere = file !== null && (file.size > 0 || log.writtenOffset <= log.activeBaseOffset)
+    return isThere ? null : path
+  } catch (error) {
+    // The disk has another problem. The next write reports it.
+    if (error instanceof DiskError) return null
+    throw error
+  }
+}
+
+/**
+ * Whether a replica whose files are gone may continue with an empty log. Not while it could be elected leader, as the followers would
+ * truncate their logs to its end. And not before the controller knows of the loss (`isTold`): the leader may have asked already for
+ * the replica to be in sync.
+ */
+export function mayStartEmpty(
+  partition: PartitionImage,
+  { brokerId, isTold }: { readonly brokerId: number; readonly isTold: boolean },
+): boolean {
+  if (partition.replicas.length === 1) return true
+  return isTold && partition.leader !== brokerId && !possibleLeaders(partition).includes(brokerId)
+}

@@ -1,0 +1,354 @@
+/**
+ * Tiered storage of one broker (KIP-405): one object store for all partitions with `remote.storage.enable`. Runs the work of those that
+ * this broker leads, a few at a time (remote-writer.ts). The controller also deletes the objects of topics that are gone.
+ *
+ * A broker without `remote.log.storage.system.enable` does not load this file.
+ */
+
+import { deferred, Gauge } from '@ottla/base'
+import { taskFields } from '@ottla/base/logging'
+import { hasFailed, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import type { Timer } from '@ottla/base/time'
+import { hasChapters, type MetadataImage, type Uuid } from '@ottla/metadata'
+import { type OpenSegments, objectPrefix, type ReadRequest, RemoteLogError } from '@ottla/storage'
+import { ObjectChunks, probeAtStartup } from '@ottla/storage/remote'
+import { DisklessLog } from './diskless/diskless-log.ts'
+import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
+import { DeletedTopics } from './remote/deleted-topics.ts'
+import { FencedStore } from './remote/fenced-store.ts'
+import { RemoteLog } from './remote/remote-log.ts'
+import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
+import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
+import { RemoteWriter } from './remote/remote-writer.ts'
+import { TopicCatalog } from './remote/topic-catalog.ts'
+import { ReplicationQuota } from './throttle/replication-quota.ts'
+
+export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, 'store' | 'stored'> {
+  readonly store: ObjectStore
+  readonly openSegments: OpenSegments
+  /** For what was read from the object store, and may be read again; and as much for records on their way there. */
+  readonly cacheBytesMax: number
+  /** Whether the cluster has the topic now, or had it until a moment ago. Rejects if that is not certain. */
+  readonly hasTopic: (topicId: Uuid) => Promise<boolean>
+  readonly partitions: () => Iterable<TieredPartition>
+  /** As a DeleteRecords request. */
+  readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
+}
+
+/** How soon a new leader begins, and the work after a change of the metadata. */
+const SOON_MS = 1000
+/** Between two looks of the controller for topics that are gone. */
+const SWEEP_INTERVAL_MS = 600_000
+/** Parts of uploads that did not end are removed after this time. No upload lasts so long. */
+const UPLOAD_MS_MAX = 24 * 3_600_000
+const LEASE_WARNING_INTERVAL_MS = 600_000
+/** How long a shutdown waits for the release of the lease. */
+const RELEASE_TIMEOUT_MS = 3000
+
+interface Work {
+  readonly partition: TieredPartition
+  readonly remote: RemoteLog
+  readonly writer: RemoteWriter
+  /** When the next run is due. */
+  dueMs: number
+  /** In which the last run began. */
+  leaderEpoch: number
+  /** In which the manifest was last taken over ahead of a run. */
+  takeoverEpoch: number
+}
+
+export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
+  readonly #options: ObjectRemoteStorageOptions
+  readonly #store: FencedStore
+  readonly #parts: RemoteParts
+  readonly #works = new WeakMap<TieredPartition, Work>()
+  /** What is due and has not begun, in order. */
+  readonly #due = new Set<Work>()
+  /** Those with a run in flight, perhaps of a writer that was closed: its successor waits for it. */
+  readonly #busy = new Set<TieredPartition>()
+  readonly #running = new Set<Promise<void>>()
+  /** Partitions whose work is under way. */
+  readonly working = new Gauge()
+  readonly #shared: SharedObjects
+  #timer: Timer | null = null
+  #sweptMs = Number.NEGATIVE_INFINITY
+  readonly #deletedTopics: DeletedTopics
+  readonly #catalog: TopicCatalog
+  /** At the last call of `look`. */
+  #heldLease = false
+  #leaseWarnedMs = Number.NEGATIVE_INFINITY
+  #takeovers = 0
+  #isSweeping = false
+  #isOver = false
+
+  constructor(options: ObjectRemoteStorageOptions) {
+    this.#options = options
+    const { store, cacheBytesMax, config } = options
+    this.#store = new FencedStore(store, { ...options, intervalMs: () => this.#intervalMs })
+    this.#track(probeAtStartup(this.#store, options.logger))
+    this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
+    this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
+    const chunks = new ObjectChunks({
+      store: { get: (key, range) => this.#shared.chunk(key, range) },
+      bytesMax: cacheBytesMax,
+      readsMax: () => config().int('remote.log.reader.threads'),
+      waitingMax: config().int('remote.log.reader.max.pending.tasks'),
+    })
+    const stored = (key: string, parts: readonly Buffer[]): void => chunks.keep(key, parts)
+    const session = { ...options.session, isLive: () => this.holdsLease && options.session.isLive() }
+    this.#shared = new SharedObjects({ ...options, store: this.#store, stored, session })
+    this.#parts = {
+      ...options,
+      store: this.#store,
+      chunks,
+      opened: new OpenedSegments(chunks),
+      readShared: (object, into, position) => this.#shared.read(object.key, into, position),
+      isSharedCached: (place) => this.#shared.isCached(place),
+      distrustShared: () => this.#shared.distrustKept(),
+      deletedShared: this.#shared.deleted,
+      clusterId: () => options.image().clusterId,
+      chapterSegments: () =>
+        hasChapters(options.image().features) ? config().int('internal.remote.log.chapter.segments') : Infinity,
+      copyQuota: new ReplicationQuota(),
+      fetchQuota: new ReplicationQuota(),
+      advanceLogStart: async ({ topicId, index }, offset) => void (await options.deleteRecords(topicId, index, offset)),
+      runSoon: (partition) => this.#track(this.#runSoon(partition)),
+      mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),
+      fetchWaitMs: () => config().int('remote.fetch.max.wait.ms'),
+    }
+  }
+
+  open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {
+    const readOwn = (request: ReadRequest) => (diskless ?? partition.log).read(request)
+    const remote = new RemoteLog(partition, this.#parts, { readOwn })
+    const diskless = partition.rules.isDiskless
+      ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
+      : null
+    const writer = new RemoteWriter(remote)
+    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1, takeoverEpoch: -1 }
+    this.#works.set(partition, { partition, remote, writer, ...neverRan })
+    return { remote, diskless }
+  }
+
+  /** See store-lease.ts. */
+  get holdsLease(): boolean {
+    return this.#store.lease.isHeld
+  }
+
+  get sharedObjects(): SharedObjects['figures'] {
+    return this.#shared.figures
+  }
+
+  /** The broker has taken over a new image. */
+  publish(image: MetadataImage): void {
+    // A deleted topic may have had objects.
+    if (this.#deletedTopics.publish(image.topicsById)) this.#sweptMs = Number.NEGATIVE_INFINITY
+    this.#lookAfter(SOON_MS)
+  }
+
+  #lookAfter(delayMs: number): void {
+    if (this.#isOver || this.#timer !== null) return
+    this.#timer = this.#options.timers.after(delayMs, () => {
+      this.#timer = null
+      this.look()
+      this.#lookAfter(Math.min(SOON_MS, this.#intervalMs))
+    })
+  }
+
+  get #intervalMs(): number {
+    return this.#options.config().int('remote.log.manager.task.interval.ms')
+  }
+
+  /** Finds what is due. */
+  look(): void {
+    const { clock, partitions, isController, probes } = this.#options
+    this.#configure()
+    this.#track(this.#refreshLease())
+    const hasAcquired = this.holdsLease && !this.#heldLease
+    this.#heldLease = this.holdsLease
+    const nowMs = clock.monotonicMs()
+    for (const partition of partitions()) {
+      const work = this.#works.get(partition)
+      if (work === undefined || this.#busy.has(partition)) continue
+      if (hasAcquired && work.remote.trouble !== null) work.dueMs = nowMs
+      if (!partition.isLeader) {
+        work.writer.rollInTime()
+        continue
+      }
+      // Producers wait only seconds for the manifest, so a read that has failed is retried long before the next run.
+      if (work.remote.comparison.isRecent && work.remote.foundSegments === null) {
+        work.leaderEpoch = -1
+        work.takeoverEpoch = -1
+      }
+      if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) this.#due.add(work)
+    }
+    this.#beginNext()
+    this.#takeOverNext()
+    this.#track(this.#shared.sweepIfDue())
+    if (this.holdsLease) this.#track(this.#catalog.syncIfDue())
+    const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
+    const isDue = !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs
+    if (isDue && isController() && this.holdsLease) this.#track(this.#sweep())
+  }
+
+  async #refreshLease(): Promise<void> {
+    const { clock, logger } = this.#options
+    try {
+      await this.#store.lease.refreshIfDue()
+    } catch (error) {
+      if (this.#isOver || clock.monotonicMs() - this.#leaseWarnedMs < LEASE_WARNING_INTERVAL_MS) return
+      this.#leaseWarnedMs = clock.monotonicMs()
+      logger.warn('Cannot renew the lease on the object store: retrying. If this lasts, check the store', {
+        ...taskFields('object-store'),
+        error,
+      })
+    }
+  }
+
+  /** Resolves within `RELEASE_TIMEOUT_MS`. */
+  async #releaseLease(): Promise<void> {
+    const { timers, logger } = this.#options
+    const late = deferred<void>()
+    const timer = timers.after(RELEASE_TIMEOUT_MS, late.resolve)
+    const releasing = this.#store.lease.release().catch((error: unknown) => {
+      logger.info('Cannot release the lease on the object store: the next start waits until it expires', { error })
+    })
+    this.#track(releasing)
+    await Promise.race([releasing, late.promise])
+    timer.cancel()
+  }
+
+  async #runSoon(partition: TieredPartition): Promise<void> {
+    // The broker is in the middle of applying an image.
+    await Promise.resolve()
+    const work = this.#works.get(partition)
+    if (work === undefined || this.#busy.has(partition)) return
+    this.#configure()
+    this.#due.add(work)
+    this.#beginNext()
+  }
+
+  #configure(): void {
+    const config = this.#options.config()
+    const quotas = { copy: this.#parts.copyQuota, fetch: this.#parts.fetchQuota }
+    for (const [name, quota] of Object.entries(quotas)) {
+      const rate = config.int(`remote.log.manager.${name}.max.bytes.per.second`)
+      quota.configure({
+        bytesPerSecond: rate >= Number.MAX_SAFE_INTEGER ? Number.POSITIVE_INFINITY : rate,
+        windows: config.int(`remote.log.manager.${name}.quota.window.num`),
+        windowMs: config.int(`remote.log.manager.${name}.quota.window.size.seconds`) * 1000,
+      })
+    }
+  }
+
+  get #runsMax(): number {
+    return this.#options.config().int('remote.log.manager.copier.thread.pool.size')
+  }
+
+  /** Producers and followers wait until a new leader has taken over its manifest. So that does not queue behind uploads. */
+  #takeOverNext(): void {
+    const runsMax = this.#runsMax
+    for (const work of this.#due) {
+      if (this.#takeovers >= runsMax || this.#isOver) return
+      const { partition, remote } = work
+      const { leaderEpoch } = partition
+      if (work.leaderEpoch === leaderEpoch || work.takeoverEpoch === leaderEpoch) continue
+      if (!remote.leads(leaderEpoch) || partition.rules.remote === null) continue
+      work.takeoverEpoch = leaderEpoch
+      this.#takeovers++
+      const ended = (): void => {
+        this.#takeovers--
+        this.#takeOverNext()
+      }
+      // The run retries after a failure, and reports it.
+      this.#track(remote.segments().then(ended, ended))
+    }
+  }
+
+  #beginNext(): void {
+    const runsMax = this.#runsMax
+    for (const work of this.#due) {
+      if (this.working.value >= runsMax || this.#isOver) return
+      this.#due.delete(work)
+      const { isLeader, rules } = work.partition
+      // A partition that is gone or was replaced is in the set until its turn.
+      const isHeld = this.#works.get(work.partition) === work
+      if (isHeld && isLeader && (rules.remote !== null || rules.deletesRemote)) this.#begin(work)
+    }
+  }
+
+  #begin(work: Work): void {
+    const { partition } = work
+    this.#busy.add(partition)
+    work.leaderEpoch = partition.leaderEpoch
+    this.working.add(1)
+    const run = async (): Promise<void> => {
+      let waitMs = this.#intervalMs
+      try {
+        waitMs = Math.min(waitMs, (await work.writer.run()) ?? waitMs)
+      } catch (error) {
+        this.#failed(work, error)
+      } finally {
+        this.#busy.delete(partition)
+        work.dueMs = this.#options.clock.monotonicMs() + waitMs
+        this.working.add(-1)
+        if (waitMs === 0) this.#due.add(work)
+        this.#beginNext()
+      }
+    }
+    this.#track(run())
+  }
+
+  #failed({ partition, remote, leaderEpoch }: Work, error: unknown): void {
+    if (this.#isOver || !partition.isLeader || partition.leaderEpoch !== leaderEpoch) return
+    remote.trouble = error as Error
+    // Leaders change, and logs are cut.
+    if (error instanceof RemoteLogError) return
+    if (error instanceof ObjectStoreError) return remote.errors.log(error)
+    const { topicName: topic, index } = partition
+    this.#options.logger.error('Cannot copy a partition to the object store: trying again', {
+      ...taskFields('object-store'),
+      topic,
+      partition: index,
+      error,
+    })
+  }
+
+  #track(running: Promise<void>): void {
+    this.#running.add(running)
+    void running.finally(() => this.#running.delete(running))
+  }
+
+  async #sweep(): Promise<void> {
+    const { clock, logger } = this.#options
+    this.#isSweeping = true
+    try {
+      await this.#deletedTopics.sweep(() => this.#isOver)
+      const beganBeforeMs = clock.wallMs() - UPLOAD_MS_MAX
+      const clusterId = this.#parts.clusterId()
+      for (const prefix of [`${clusterId}/`, objectPrefix(clusterId)]) {
+        await this.#store.removeUploads({ beganBeforeMs, prefix })
+      }
+      this.#sweptMs = clock.monotonicMs()
+    } catch (error) {
+      if (!this.#isOver)
+        logger.warn('Cannot look for objects of deleted topics: trying again', {
+          ...taskFields('object-deletion'),
+          error,
+        })
+      this.#sweptMs =
+        clock.monotonicMs() - SWEEP_INTERVAL_MS + (hasFailed(error, 'denied') ? SWEEP_INTERVAL_MS : 30_000)
+    } finally {
+      this.#isSweeping = false
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isOver = true
+    this.#timer?.cancel()
+    await Promise.all([this.#shared.finish(), this.#releaseLease()])
+    await this.#store[Symbol.asyncDispose]()
+    await this.#shared[Symbol.asyncDispose]()
+    await Promise.all(this.#running)
+  }
+}

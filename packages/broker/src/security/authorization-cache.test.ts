@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ByteBudget } from '@ottla/base'
+import { KnownRights } from './authorization-cache.ts'
+import { type AccessRules, operationBit, type Requester } from './authorizer.ts'
+
+const CLIENT: Requester = { principal: 'User:a', address: '10.0.0.1' }
+
+function rulesOf(allowed: number, asked: string[]): AccessRules {
+  const note = (_client: Requester, _type: string, name: string) => {
+    asked.push(name)
+    return allowed
+  }
+  return { allowed: note, allowsSomewhere: () => false }
+}
+
+const ask = (rights: KnownRights, name: string, client = CLIENT) =>
+  rights.allows(client, { operation: 'read', type: 'topic', name })
+
+test('a right is looked up once for each topic, until the rules or the principal change', () => {
+  const asked: string[] = []
+  const read = operationBit('read')
+  const authorizer = { rules: rulesOf(read, asked), remembered: new ByteBudget('test', 10_000) }
+  using rights = new KnownRights(authorizer)
+  assert.deepEqual([ask(rights, 't'), ask(rights, 't'), asked.length], [true, true, 1])
+  authorizer.rules = rulesOf(read, asked)
+  assert.deepEqual([ask(rights, 't'), ask(rights, 't'), asked.length], [true, true, 2])
+  assert.deepEqual([ask(rights, 't', { ...CLIENT, principal: 'User:b' }), asked.length], [true, 3])
+  authorizer.rules = rulesOf(0, asked)
+  assert.equal(ask(rights, 't'), false)
+})
+
+test('names take no memory that no topic can have, or with which the client may do nothing', () => {
+  const remembered = new ByteBudget('test', 10_000)
+  using rights = new KnownRights({ rules: rulesOf(0, []), remembered })
+  ask(rights, 'mine')
+  using others = new KnownRights({ rules: rulesOf(operationBit('read'), []), remembered })
+  ask(others, 'x'.repeat(250))
+  assert.equal(remembered.usedBytes, 0)
+})
+
+test('all connections together remember no more than the budget, and nothing when they have closed', () => {
+  const remembered = new ByteBudget('test', 100_000)
+  const authorizer = { rules: rulesOf(operationBit('read'), []), remembered }
+  const all = Array.from({ length: 20 }, () => new KnownRights(authorizer))
+  for (let i = 0; i < 2_000; i++) for (const rights of all) assert.ok(ask(rights, `topic-${i}`))
+  assert.ok(remembered.usedBytes > 50_000 && remembered.usedBytes <= 100_000, `${remembered.usedBytes}`)
+  for (const rights of all) {
+    rights[Symbol.dispose]()
+    ask(rights, 'late')
+  }
+  assert.equal(remembered.usedBytes, 0)
+})

@@ -1,0 +1,68 @@
+/**
+ * Finds what a client logs in with by SCRAM: its own credential, or a delegation token (KIP-48). The password of a token is made
+ * from its id and `delegation.token.secret.key`, which all brokers know, so no secret is stored.
+ */
+import { createHmac } from 'node:crypto'
+import type { Random } from '@ottla/base'
+import type { TokenImage } from '@ottla/metadata'
+import {
+  SCRAM_ITERATIONS_MIN,
+  type ScramCredential,
+  type ScramMechanism,
+  saltedPassword,
+  scramCredential,
+} from '@ottla/protocol/sasl'
+import type { BrokerConfig } from '../../config.ts'
+
+export interface TokenLogin {
+  /** The name of the user as whom the client is logged in. */
+  readonly user: string
+  readonly endMs: number
+  readonly credential: ScramCredential
+}
+
+const SALT_BYTES = 16
+
+/** Null: the settings have no key, so there are no tokens. */
+export function tokenSecretKey(config: BrokerConfig): string | null {
+  return config.text('delegation.token.secret.key') || null
+}
+
+/** What the owner of a token keeps. Its base64 form is the password. */
+export function tokenHmac(secretKey: string, id: string): Buffer {
+  return createHmac('sha512', secretKey).update(id).digest()
+}
+
+export class TokenLogins {
+  readonly #mechanism: ScramMechanism
+  readonly #config: () => BrokerConfig
+  readonly #tokens: () => ReadonlyMap<string, TokenImage>
+  readonly #random: Random
+  /** Making one takes milliseconds. */
+  readonly #credentials = new WeakMap<TokenImage, ScramCredential>()
+
+  constructor(
+    mechanism: ScramMechanism,
+    options: { config: () => BrokerConfig; tokens: () => ReadonlyMap<string, TokenImage>; random: Random },
+  ) {
+    this.#mechanism = mechanism
+    this.#config = options.config
+    this.#tokens = options.tokens
+    this.#random = options.random
+  }
+
+  find(id: string): TokenLogin | undefined {
+    const secretKey = tokenSecretKey(this.#config())
+    const token = this.#tokens().get(id)
+    if (secretKey === null || token === undefined) return undefined
+    const credential = this.#credentials.get(token) ?? this.#credentialOf(tokenHmac(secretKey, id).toString('base64'))
+    this.#credentials.set(token, credential)
+    return { user: token.owner.slice(token.owner.indexOf(':') + 1), endMs: token.expiryMs, credential }
+  }
+
+  #credentialOf(password: string): ScramCredential {
+    const [salt, iterations] = [this.#random.bytes(SALT_BYTES), SCRAM_ITERATIONS_MIN]
+    const salted = saltedPassword(this.#mechanism, { password, salt, iterations })
+    return scramCredential(this.#mechanism, { salted, salt, iterations })
+  }
+}

@@ -1,0 +1,69 @@
+/** Counts and logs when a share partition reaches one of its bounds. */
+import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
+import type { DeliveryRules } from './delivery-types.ts'
+import type { InFlightRecords } from './in-flight-records.ts'
+import type { ShareCounters } from './share-counters.ts'
+
+export interface BoundReportsOptions {
+  readonly counters: ShareCounters
+  readonly clock: Clock
+  /** Its lines name the group and the partition. */
+  readonly logger: Logger
+}
+
+/** Busy consumers can reach the lock limit with every fetch. */
+const LOCK_LIMIT_LOG_INTERVAL_MS = 300_000
+
+export class BoundReports {
+  readonly #options: BoundReportsOptions
+  #isFull = false
+  #isAtLockLimit = false
+  #nextLockLimitLogMs = -Infinity
+  #coarsenings = 0
+
+  constructor(options: BoundReportsOptions) {
+    this.#options = options
+  }
+
+  /** Call it after each change of the records. */
+  check(records: InFlightRecords, rules: DeliveryRules): void {
+    this.#checkFull(records)
+    this.#checkLockLimit(records, rules)
+    this.#checkIndex(records)
+  }
+
+  #checkFull({ isFull }: InFlightRecords): void {
+    const wasFull = this.#isFull
+    this.#isFull = isFull
+    if (wasFull || !isFull) return
+    this.#options.counters.stalls++
+    this.#options.logger.warn(
+      'A share group reads no new records of a partition until some delayed ones are finished: too many are scattered in it. Add partitions, or give delayed records a topic of their own',
+    )
+  }
+
+  #checkLockLimit({ counts: { locked, waiting } }: InFlightRecords, { recordsInFlightMax }: DeliveryRules): void {
+    const { counters, clock, logger } = this.#options
+    const wasAtLimit = this.#isAtLockLimit
+    this.#isAtLockLimit = locked + waiting >= recordsInFlightMax
+    if (wasAtLimit || !this.#isAtLockLimit) return
+    counters.lockLimits++
+    if (clock.monotonicMs() < this.#nextLockLimitLogMs) return
+    this.#nextLockLimitLogMs = clock.monotonicMs() + LOCK_LIMIT_LOG_INTERVAL_MS
+    logger.info(
+      'A share group has reached share.partition.max.record.locks, and gets no new records of the partition until some are finished. If members are idle, raise it or add partitions',
+      { locked, waiting, limit: recordsInFlightMax },
+    )
+  }
+
+  #checkIndex({ indexGrain: { coarsenings, rangeSize } }: InFlightRecords): void {
+    if (coarsenings === this.#coarsenings) return
+    this.#options.counters.indexCoarsenings += coarsenings - this.#coarsenings
+    this.#coarsenings = coarsenings
+    this.#options.logger.info(
+      'The index of delayed records of a share partition is full and has merged its ranges, so more of the log is read for each due record. If they come late, add partitions',
+      { offsetsPerRange: rangeSize },
+    )
+  }
+}

@@ -1,0 +1,36 @@
+/** What the errors of the share coordinator mean for a share partition and its consumers. Pure. */
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+
+/** Errors of a write after which the state in memory is worth nothing. */
+export const FINAL_ERRORS: ReadonlySet<ErrorName> = new Set([
+  'FENCED_LEADER_EPOCH',
+  'FENCED_STATE_EPOCH',
+  'GROUP_ID_NOT_FOUND',
+  // An operator has deleted the state.
+  'INVALID_REQUEST',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+])
+
+export function errorOf(error: unknown): ErrorName {
+  if (error instanceof ProtocolError) return error.error
+  throw error
+}
+
+/** The error that clients get for an error of the share coordinator. As in Kafka. */
+export function clientError(error: ErrorName): ErrorName {
+  switch (error) {
+    case 'NOT_COORDINATOR':
+    case 'COORDINATOR_NOT_AVAILABLE':
+    case 'COORDINATOR_LOAD_IN_PROGRESS':
+      return 'COORDINATOR_NOT_AVAILABLE'
+    case 'FENCED_LEADER_EPOCH':
+    case 'FENCED_STATE_EPOCH':
+      return 'NOT_LEADER_OR_FOLLOWER'
+    case 'GROUP_ID_NOT_FOUND':
+    case 'KAFKA_STORAGE_ERROR':
+    case 'UNKNOWN_TOPIC_OR_PARTITION':
+      return error
+    default:
+      return 'UNKNOWN_SERVER_ERROR'
+  }
+}

@@ -1,0 +1,267 @@
+/**
+ * Writes a record to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic must
+ * allow it. A letter has the place of its record and the reason in its headers, under Kafka's names. If the group wants it, the letter also
+ * has the record's key, value and headers, unless they are deleted, corrupt or too large for the topic.
+ *
+ * A record is finished only after its letter is stored (dead-letter-writes.ts). So a letter can be written twice.
+ */
+
+import type { LogFields, Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import { errorName, ProtocolError, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { BatchBuilder, type NewRecord } from '@ottla/protocol/records'
+import { CorruptLogError, RemoteLogError } from '@ottla/storage'
+import type { ControllerClient } from '../cluster/commands/controller-client.ts'
+import type { BrokerConfig } from '../config.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { DeadRange } from './delivery-types.ts'
+import { isUndecodable } from './due-times.ts'
+import { RecordCopies, type RecordCopy } from './record-copies.ts'
+import type { ShareCounters } from './share-counters.ts'
+import type { SharePartitionId } from './share-persister.ts'
+import type { ShareSettings } from './share-settings.ts'
+
+export interface DeadLetterParts extends WithProbes {
+  readonly brokerId: number
+  readonly config: () => BrokerConfig
+  readonly image: () => MetadataImage
+  readonly settings: (groupId: string) => ShareSettings
+  readonly counts: ShareCounters['deadLetters']
+  readonly partitions: { find(topicId: string, index: number): Partition | undefined }
+  readonly controller: Pick<ControllerClient, 'createTopics'>
+  /** Connections to other brokers. */
+  readonly lines: {
+    ask(
+      brokerId: number,
+      api: typeof Produce,
+      request: RequestInputOf<typeof Produce>,
+    ): Promise<ResponseOf<typeof Produce>>
+  }
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+}
+
+export interface DeadLetterSource {
+  readonly id: SharePartitionId
+  readonly partition: Partition
+}
+
+/** The setting of a topic that may get dead letters. */
+const ALLOWING = 'errors.deadletterqueue.group.enable'
+const HEADER_PREFIX = '__dlq.errors.'
+const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
+  rejected: 'Offset rejected by client.',
+  exhausted: 'Offset delivery count exceeded the threshold.',
+  deleted: 'Offset was deleted from the log before it was finished.',
+}
+/** A longer range of deleted records gets a single letter. A group that was absent for long may have missed billions. */
+const DELETED_LETTERS_MAX = 1000
+/** Letters are written when their keys and values have this size, or when there are so many. */
+const BATCH_BYTES = 256 * 1024
+const BATCH_LETTERS = 1000
+const PRODUCE_MS_MAX = 5_000
+
+export class DeadLetters {
+  readonly #parts: DeadLetterParts
+
+  constructor(parts: DeadLetterParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Yields the parts of `ranges` whose letters are stored, in their order. Throws if the remaining letters may not be stored. Writes nothing
+   * if the group has no topic for them.
+   */
+  async *write(source: DeadLetterSource, ranges: readonly DeadRange[]): AsyncGenerator<readonly DeadRange[]> {
+    const { settings, counts, probes } = this.#parts
+    const { deadLetterTopic: name, copiesDeadLetters } = settings(source.id.groupId)
+    if (name === '') return yield ranges
+    probes?.reach('share.dead-letter-begun')
+    let left = ranges.reduce((sum, range) => sum + letterCount(range), 0)
+    try {
+      const topic = await this.#topicOf(name)
+      for await (const letters of inBatches(this.#lettersOf(source, ranges, { isCopied: copiesDeadLetters }))) {
+        for await (const stored of this.#store(topic, source, letters)) {
+          counts.written += stored.length
+          left -= stored.length
+          yield rangesOf(stored)
+        }
+      }
+    } catch (error) {
+      counts.failed += left
+      throw error
+    }
+    probes?.reach('share.dead-letter-written')
+  }
+
+  /** `ranges` are ascending. Only the first corrupt record is logged. */
+  async *#lettersOf(
+    source: DeadLetterSource,
+    ranges: readonly DeadRange[],
+    { isCopied }: { readonly isCopied: boolean },
+  ): AsyncGenerator<Letter> {
+    const copies = new RecordCopies(source.partition, this.#parts.timers)
+    let hasWarned = false
+    for (const range of ranges) {
+      const isRead = isCopied && range.cause !== 'deleted'
+      for (let offset = range.first; offset < range.first + letterCount(range); offset++) {
+        let copied: RecordCopy | null = null
+        try {
+          if (isRead) copied = await copies.at(offset)
+        } catch (error) {
+          if (!isPermanent(error)) throw error
+          if (!hasWarned) this.#warnUnreadable(source, { offset, error })
+          hasWarned = true
+        }
+        yield { range, offset, copied }
+      }
+    }
+  }
+
+  #warnUnreadable({ id, partition }: DeadLetterSource, fields: LogFields): void {
+    const from = { group: id.groupId, topic: partition.topicName, partition: partition.index }
+    this.#parts.logger.warn('Dead letters have no keys and values, because their records cannot be read', {
+      ...from,
+      ...fields,
+    })
+  }
+
+  /** In one batch, if `max.message.bytes` of the topic allows it. Yields the letters of each batch that is stored. */
+  async *#store(
+    topic: TopicImage,
+    source: DeadLetterSource,
+    letters: readonly Letter[],
+  ): AsyncGenerator<readonly Letter[]> {
+    const builder = new BatchBuilder({ bytesMax: Infinity })
+    const timestampMs = this.#parts.clock.wallMs()
+    for (const { range, offset, copied } of letters) {
+      // A record that was sent back from the dead letters may still have the headers of its previous letter.
+      const own = copied?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
+      builder.append({
+        timestampMs,
+        key: null,
+        value: null,
+        ...copied,
+        headers: [...own, ...headersOf(source, range, offset)],
+      })
+    }
+    const place = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
+    try {
+      await this.#produce(place, Buffer.from(builder.build()))
+      yield letters
+    } catch (error) {
+      const [letter] = letters
+      if (!isTooLarge(error) || (letters.length === 1 && letter!.copied === null)) throw error
+      if (letters.length === 1) return yield* this.#store(topic, source, [{ ...letter!, copied: null }])
+      const middle = letters.length >> 1
+      yield* this.#store(topic, source, letters.slice(0, middle))
+      yield* this.#store(topic, source, letters.slice(middle))
+    }
+  }
+
+  async #topicOf(name: string): Promise<TopicImage> {
+    const { config, image } = this.#parts
+    const prefix = config().text('errors.deadletterqueue.topic.name.prefix') ?? ''
+    if (!name.startsWith(prefix)) throw new Error(`The name does not begin with "${prefix}"`)
+    const isMade =
+      !image().topicsByName.has(name) && config().boolean('errors.deadletterqueue.auto.create.topics.enable')
+    if (isMade) await this.#make(name)
+    const topic = image().topicsByName.get(name)
+    if (topic === undefined) throw new Error('The topic does not exist')
+    if (topic.configs.get(ALLOWING) !== 'true') throw new Error(`The topic does not have ${ALLOWING}=true`)
+    return topic
+  }
+
+  async #make(name: string): Promise<void> {
+    const configs = [
+      { name: ALLOWING, value: 'true' },
+      { name: 'message.timestamp.type', value: 'CreateTime' },
+    ]
+    const topic = { name, partitionCount: -1, replicationFactor: -1, assignments: [], configs }
+    const [outcome] = await this.#parts.controller.createTopics([topic], { validateOnly: false })
+    if (outcome instanceof ProtocolError && outcome.error !== 'TOPIC_ALREADY_EXISTS') throw outcome
+  }
+
+  async #produce(
+    { topicId, name, index }: { readonly topicId: string; readonly name: string; readonly index: number },
+    records: Buffer,
+  ): Promise<void> {
+    const { image, brokerId, partitions, lines } = this.#parts
+    const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? -1
+    if (leader === brokerId) {
+      const asked = { buffer: records, at: 0, end: records.length, acks: -1, timeoutMs: PRODUCE_MS_MAX } as const
+      const answer = partitions.find(topicId, index)?.append(asked)
+      const result = answer?.kind === 'storing' ? await answer.result : answer
+      if (result?.kind !== 'appended') throw new ProtocolError(result?.error ?? 'NOT_LEADER_OR_FOLLOWER')
+      await result.whenSafe
+      return
+    }
+    if (leader < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
+    const topicData = [{ name, topicId, partitionData: [{ index, records }] }]
+    const { responses } = await lines.ask(leader, Produce, { acks: -1, timeoutMs: PRODUCE_MS_MAX, topicData })
+    const code = responses[0]!.partitionResponses[0]!.errorCode
+    if (code !== 0) throw new ProtocolError(errorName(code))
+  }
+}
+
+async function* inBatches(letters: AsyncIterable<Letter>): AsyncGenerator<readonly Letter[]> {
+  let [batch, bytes]: [Letter[], number] = [[], 0]
+  for await (const letter of letters) {
+    batch.push(letter)
+    bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
+    if (bytes < BATCH_BYTES && batch.length < BATCH_LETTERS) continue
+    yield batch
+    ;[batch, bytes] = [[], 0]
+  }
+  if (batch.length > 0) yield batch
+}
+
+/** The records that these consecutive letters stand for. */
+function rangesOf(letters: readonly Letter[]): DeadRange[] {
+  return Array.from(
+    Map.groupBy(letters, ({ range }) => range),
+    ([range, own]) =>
+      letterCount(range) === 1 ? range : { ...range, first: own[0]!.offset, last: own.at(-1)!.offset },
+  )
+}
+
+function letterCount({ first, last, cause }: DeadRange): number {
+  return cause === 'deleted' && last - first >= DELETED_LETTERS_MAX ? 1 : last - first + 1
+}
+
+function headersOf(
+  { id, partition }: DeadLetterSource,
+  range: DeadRange,
+  offset: number,
+): NonNullable<NewRecord['headers']> {
+  const header = (name: string, value: string | number) => ({ key: `${HEADER_PREFIX}${name}`, value: String(value) })
+  return [
+    header('topic', partition.topicName),
+    header('partition', partition.index),
+    header('offset', offset),
+    header('group', id.groupId),
+    header('delivery.count', range.deliveryCount),
+    header('message', MESSAGES[range.cause]),
+    ...(letterCount(range) <= range.last - range.first ? [header('last.offset', range.last)] : []),
+  ]
+}
+
+/** Whether no retry can read the record. */
+function isPermanent(error: unknown): boolean {
+  if (error instanceof RemoteLogError) return error.cause instanceof CorruptLogError
+  return error instanceof CorruptLogError || isUndecodable(error)
+}
+
+function isTooLarge(error: unknown): boolean {
+  return error instanceof ProtocolError && ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'].includes(error.error)
+}
+
+interface Letter {
+  readonly range: DeadRange
+  readonly offset: number
+  readonly copied: RecordCopy | null
+}

@@ -1,0 +1,70 @@
+/** What the state machine of a share partition (in-flight-records.ts) takes and returns. Owns types and the stored states. */
+import type { OffsetRange, OffsetSet } from '@ottla/base'
+import type { DelayedRange } from './due-index.ts'
+
+/** Kafka's numbers, in requests and records. `archiving`: the dead letter is not stored yet (KIP-1191). */
+export const STORED_STATES = { available: 0, acknowledged: 2, archiving: 3, archived: 4 } as const
+
+export interface StateBatch {
+  readonly firstOffset: number
+  /** Inclusive. */
+  readonly lastOffset: number
+  readonly deliveryState: number
+  readonly deliveryCount: number
+}
+
+export interface StoredRecords {
+  readonly startOffset: number
+  /** Ascending. */
+  readonly batches: readonly StateBatch[]
+  /** Further finished records, if there are too many for batches. */
+  readonly finished?: OffsetSet | undefined
+}
+
+/** What is written of a share partition. */
+export interface RecordChanges extends Omit<StoredRecords, 'finished'> {
+  /** How many records from `startOffset` on are finished. */
+  readonly deliveryCompleteCount: number
+}
+
+/** The current settings of the group. */
+export interface DeliveryRules {
+  /** `share.delivery.count.limit` */
+  readonly deliveriesMax: number
+  /** `share.partition.max.record.locks`: records that were delivered and are not finished. One batch of the log may exceed it. */
+  readonly recordsInFlightMax: number
+  /** Whether an archived record needs a dead letter first. Default: no. */
+  readonly hasDeadLetters?: boolean
+}
+
+/** Consecutive records that no consumer gets any more, although none has accepted them. */
+export interface DeadRange extends OffsetRange {
+  readonly deliveryCount: number
+  /** `exhausted`: the delivery limit is reached. `deleted`: by retention or DeleteRecords. */
+  readonly cause: 'rejected' | 'exhausted' | 'deleted'
+}
+
+/** The unfinished records that the leader has read. */
+export interface RecordCounts {
+  /** A consumer has them. */
+  readonly locked: number
+  /** They came back from a consumer, and wait for the next one or for their dead letter. */
+  readonly waiting: number
+  /** They were not due when they were last read. */
+  readonly delayed: number
+}
+
+/** A batch of the log. Without records that consumers see: control records, aborted ones, and batches that compaction has emptied. */
+export interface LogBatch extends OffsetRange {
+  readonly hasRecords: boolean
+  /** Ascending. */
+  readonly delayed: readonly DelayedRange[]
+}
+
+/** Batches of the log that were read from `from`, a former `nextOffset`, on. */
+export interface BatchesRead {
+  readonly from: number
+  readonly batches: readonly LogBatch[]
+  /** The wall time at which their delayed records were found. */
+  readonly nowMs: number
+}

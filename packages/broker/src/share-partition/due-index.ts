@@ -1,0 +1,185 @@
+/**
+ * The index of delayed records: ranges of offsets, each with a time before which none of its waiting records is due. When that time has
+ * come, the range is read again, which finds the due records and the next time. So memory does not grow with the number of records: if
+ * there are too many ranges, adjacent ones are merged, and each read takes longer. Pure.
+ *
+ * The index is stored now and then. Finished records stay finished, so an old copy is still true; it only causes more reads.
+ * Its encoding consists of packed numbers (packed-numbers.ts):
+ *
+ *   version 0 | leader epoch | `share.delivery.delay.ms` | end offset | range size | for each range: distance from the end of the
+ *   previous one, last − first, due time
+ */
+import { firstIndex, NumberReader, type OffsetRange, packNumbers } from '@ottla/base'
+
+export interface DelayedRange extends OffsetRange {
+  /** None of the records is due earlier, in wall ms. */
+  readonly dueMs: number
+}
+
+/** The due time of records that have not been read yet. */
+export const UNREAD_MS = 0
+/** Ranges are merged up to this many offsets, unless there are too many. */
+export const RANGE_OFFSETS_MIN = 64
+/** They take about 160 KB in the stored state. Ten million consecutive records then have ranges of 1,024. */
+const RANGES_MAX = 16_384
+const VERSION = 0
+
+/** All records below `endOffset` that are in no range are finished. */
+export interface DueSnapshot {
+  readonly endOffset: number
+  readonly rangeSize: number
+  readonly ranges: readonly DelayedRange[]
+}
+
+/** The snapshot is valid only for the log that its leader had, and for the same delay. */
+export interface StoredDueIndex extends DueSnapshot {
+  readonly leaderEpoch: number
+  readonly delayMs: number
+}
+
+export class DueIndex {
+  /** Rises with each change. */
+  version = 0
+  /** How often there were too many ranges, and their size was doubled. */
+  coarsenings = 0
+  /** Ascending, without overlaps. */
+  #ranges: DelayedRange[] = []
+  #rangeSize = RANGE_OFFSETS_MIN
+  #earliest: { readonly version: number; readonly index: number } = { version: -1, index: -1 }
+
+  get ranges(): readonly DelayedRange[] {
+    return this.#ranges
+  }
+
+  /** Ranges are merged up to this many offsets. */
+  get rangeSize(): number {
+    return this.#rangeSize
+  }
+
+  /** The range that is due first; of several, the one with the lowest offsets. */
+  get earliest(): DelayedRange | undefined {
+    if (this.#earliest.version !== this.version) {
+      const ranges = this.#ranges
+      let index = 0
+      for (let i = 1; i < ranges.length; i++) if (ranges[i]!.dueMs < ranges[index]!.dueMs) index = i
+      this.#earliest = { version: this.version, index }
+    }
+    return this.#ranges[this.#earliest.index]
+  }
+
+  /** The last offset of the due ranges that follow each other from `offset` on. Less than `offset` if it is not in a due range. */
+  dueUntil(offset: number, nowMs: number): number {
+    let last = offset - 1
+    for (let i = this.#indexOf(offset); i < this.#ranges.length; i++) {
+      const range = this.#ranges[i]!
+      if (range.dueMs > nowMs || range.first > Math.max(offset, last + this.#rangeSize)) break
+      last = range.last
+    }
+    return last
+  }
+
+  /**
+   * Replaces what is known of these offsets. `found` is ascending and inside of them. A range that is due at `nowMs` is not merged: the
+   * next read would start at records that were just read, and might not get beyond them.
+   */
+  replace({ first, last }: OffsetRange, { found, nowMs }: { found: readonly DelayedRange[]; nowMs: number }): void {
+    const ranges = this.#ranges
+    const [from, to] = [this.#indexOf(first), firstIndex((i) => ranges[i]!.first > last, { to: ranges.length })]
+    if (from >= to && found.length === 0) return
+    const [head, tail] = [ranges[from], ranges[to - 1]]
+    const changed = [
+      ...ranges.slice(Math.max(0, from - 1), from),
+      ...(head !== undefined && head.first < first ? [{ ...head, last: first - 1 }] : []),
+      ...found,
+      ...(tail !== undefined && tail.last > last ? [{ ...tail, first: last + 1 }] : []),
+      ...ranges.slice(to, to + 1),
+    ]
+    this.#ranges = ranges.slice(0, Math.max(0, from - 1)).concat(this.#merged(changed, nowMs), ranges.slice(to + 1))
+    while (this.#ranges.length > RANGES_MAX) {
+      this.#rangeSize *= 2
+      this.coarsenings++
+      this.#ranges = this.#merged(this.#ranges, -Infinity)
+    }
+    if (this.#ranges.length === 0) this.#rangeSize = RANGE_OFFSETS_MIN
+    this.version++
+  }
+
+  remove(range: OffsetRange): void {
+    this.replace(range, { found: [], nowMs: Infinity })
+  }
+
+  /** The records have to be read to learn their times. */
+  markUnread({ first, last }: OffsetRange): void {
+    if (first > last) return
+    this.replace({ first, last }, { found: [{ first, last, dueMs: UNREAD_MS }], nowMs: Infinity })
+  }
+
+  /** `inFlight` is ascending. Another leader has to read those records, so a range that overlaps them is due. */
+  snapshot(endOffset: number, inFlight: readonly OffsetRange[]): DueSnapshot {
+    const all = [...this.#ranges, ...inFlight.map(({ first, last }) => ({ first, last, dueMs: UNREAD_MS }))]
+    const ranges: DelayedRange[] = []
+    for (const range of all.sort((a, b) => a.first - b.first)) {
+      const before = ranges.at(-1)
+      const isNear = before?.dueMs === UNREAD_MS && range.dueMs === UNREAD_MS && this.#isSmall(before, range)
+      if (before !== undefined && (range.first <= before.last || isNear))
+        ranges[ranges.length - 1] = union(before, range)
+      else ranges.push(range)
+    }
+    return { endOffset, rangeSize: this.#rangeSize, ranges }
+  }
+
+  restore({ ranges, rangeSize }: DueSnapshot): void {
+    this.#ranges = [...ranges]
+    this.#rangeSize = Math.max(RANGE_OFFSETS_MIN, rangeSize)
+    this.version++
+  }
+
+  #merged(ranges: readonly DelayedRange[], nowMs: number): DelayedRange[] {
+    const merged: DelayedRange[] = []
+    for (const range of ranges) {
+      const before = merged.at(-1)
+      const fits = before !== undefined && Math.min(before.dueMs, range.dueMs) > nowMs && this.#isSmall(before, range)
+      if (fits) merged[merged.length - 1] = union(before, range)
+      else merged.push(range)
+    }
+    return merged
+  }
+
+  #isSmall(before: OffsetRange, after: OffsetRange): boolean {
+    return after.last - before.first < this.#rangeSize
+  }
+
+  /** Of the first range that ends at or after the offset. */
+  #indexOf(offset: number): number {
+    return firstIndex((i) => this.#ranges[i]!.last >= offset, { to: this.#ranges.length })
+  }
+}
+
+function union(before: DelayedRange, after: DelayedRange): DelayedRange {
+  return { first: before.first, last: Math.max(before.last, after.last), dueMs: Math.min(before.dueMs, after.dueMs) }
+}
+
+export function encodeDueIndex({ leaderEpoch, delayMs, endOffset, rangeSize, ranges }: StoredDueIndex): Buffer {
+  const numbers = [VERSION, leaderEpoch, delayMs, endOffset, rangeSize]
+  let end = 0
+  for (const { first, last, dueMs } of ranges) {
+    numbers.push(first - end, last - first, dueMs)
+    end = last + 1
+  }
+  return Buffer.from(packNumbers(numbers))
+}
+
+/** Null for an unknown version, and for bytes that are no index. The log is read instead. */
+export function decodeDueIndex(bytes: Buffer): StoredDueIndex | null {
+  const reader = new NumberReader(bytes)
+  if (reader.isAtEnd || reader.next() !== VERSION) return null
+  const [leaderEpoch, delayMs, endOffset, rangeSize] = [reader.next(), reader.next(), reader.next(), reader.next()]
+  const ranges: DelayedRange[] = []
+  let end = 0
+  while (!reader.isAtEnd) {
+    const first = end + reader.next()
+    end = first + reader.next() + 1
+    ranges.push({ first, last: end - 1, dueMs: reader.next() })
+  }
+  return end <= endOffset ? { leaderEpoch, delayMs, endOffset, rangeSize, ranges } : null
+}

@@ -1,0 +1,92 @@
+/**
+ * Which records of a share partition are finished: all below the start offset, and a set of later ones. Also owns which of those are not
+ * stored yet. Pure.
+ */
+import { type OffsetRange, OffsetSet } from '@ottla/base'
+import { STORED_STATES, type StateBatch, type StoredRecords } from './delivery-types.ts'
+
+/** Each separates two unfinished records, and takes 2 to 4 bytes here and at the share coordinator. */
+const RUNS_MAX = 10_000_000
+/** One write takes them all, at 19 bytes each. */
+const UNSAVED_BATCHES_MAX = 10_000
+
+export function isFinal({ deliveryState }: StateBatch): boolean {
+  return deliveryState === STORED_STATES.acknowledged || deliveryState === STORED_STATES.archived
+}
+
+export function rangeOf({ firstOffset, lastOffset }: StateBatch): OffsetRange {
+  return { first: firstOffset, last: lastOffset }
+}
+
+export class FinishedRecords {
+  readonly #set: OffsetSet
+  #startOffset: number
+  #unsaved: StateBatch[] = []
+
+  constructor({ startOffset, batches, finished }: StoredRecords) {
+    this.#set = finished?.clone() ?? new OffsetSet()
+    this.#startOffset = startOffset
+    this.add(batches.filter(isFinal).map(rangeOf))
+  }
+
+  /** The first record that is not finished. */
+  get startOffset(): number {
+    return this.#startOffset
+  }
+
+  /** The offset after the last finished record. */
+  get endOffset(): number {
+    return Math.max(this.#startOffset, this.#set.end)
+  }
+
+  /** How many records after the start are finished. */
+  get count(): number {
+    return this.#set.size
+  }
+
+  /** Whether so many unfinished records are scattered between finished ones that no new records are read. */
+  get isFull(): boolean {
+    return this.#set.runCount >= RUNS_MAX
+  }
+
+  get hasUnsaved(): boolean {
+    return this.#unsaved.length > 0
+  }
+
+  /** Whether more may be finished before the next write. */
+  get hasCapacity(): boolean {
+    return this.#unsaved.length < UNSAVED_BATCHES_MAX
+  }
+
+  /** The first unfinished range from this offset on. Its `last` may be Infinity. */
+  unfinishedFrom(offset: number): OffsetRange {
+    return this.#set.gapFrom(Math.max(offset, this.#startOffset))
+  }
+
+  unfinishedIn({ first, last }: OffsetRange): Generator<OffsetRange> {
+    return this.#set.gapsIn({ first: Math.max(first, this.#startOffset), last })
+  }
+
+  unfinishedCount({ first, last }: OffsetRange): number {
+    const from = Math.max(first, this.#startOffset)
+    return from > last ? 0 : last - from + 1 - (this.#set.countBelow(last + 1) - this.#set.countBelow(from))
+  }
+
+  /** For records that are stored as finished, or need not be. `ranges` are ascending. */
+  add(ranges: readonly OffsetRange[]): void {
+    this.#set.add(ranges)
+    this.#startOffset = this.#set.gapFrom(this.#startOffset).first
+    this.#set.dropBelow(this.#startOffset)
+  }
+
+  /** For records that are finished before that is stored. */
+  addUnsaved(batches: readonly StateBatch[]): void {
+    this.add(batches.map(rangeOf).sort((a, b) => a.first - b.first))
+    for (const batch of batches) if (batch.lastOffset >= this.#startOffset) this.#unsaved.push(batch)
+  }
+
+  /** If the write fails, the caller adds them again. */
+  takeUnsaved(): readonly StateBatch[] {
+    return this.#unsaved.splice(0)
+  }
+}

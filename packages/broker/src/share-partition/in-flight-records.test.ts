@@ -1,0 +1,340 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { AcknowledgedBatch } from './acknowledged-batches.ts'
+import { BoundReports } from './bound-reports.ts'
+import type { DeliveryRules, LogBatch } from './delivery-types.ts'
+import { decodeDueIndex, encodeDueIndex } from './due-index.ts'
+import { InFlightRecords } from './in-flight-records.ts'
+import type { AcquiredRange } from './record-acquirer.ts'
+import { ShareCounters } from './share-counters.ts'
+
+const RULES: DeliveryRules = { deliveriesMax: 5, recordsInFlightMax: 2000 }
+const [GAP, ACCEPT, RELEASE, REJECT, RENEW, UNPROCESSED] = [0, 1, 2, 3, 4, 100]
+const LOCK_MS = 30
+
+function batch(first: number, last: number, hasRecords = true): LogBatch {
+  return { first, last, hasRecords, delayed: [] }
+}
+
+interface Wish {
+  readonly member?: string
+  readonly max?: number
+  readonly nowMs?: number
+  readonly isExact?: boolean
+  readonly rangeRecordsMax?: number
+  readonly rules?: DeliveryRules
+}
+
+function acquire(records: InFlightRecords, batches: readonly LogBatch[], wish: Wish = {}): readonly AcquiredRange[] {
+  const { member = 'a', max = 500, nowMs = 0, isExact = false, rangeRecordsMax = 500, rules = RULES } = wish
+  const wanted = { memberId: member, lockEndMs: nowMs + LOCK_MS, recordsMax: max, rangeRecordsMax, isExact }
+  const from = records.nextOffset(nowMs, rules)
+  return records.acquire({ from, batches: batches.filter(({ last }) => last >= from), nowMs }, wanted, rules)
+}
+
+function ack(firstOffset: number, lastOffset: number, ...acknowledgeTypes: number[]): AcknowledgedBatch {
+  return { firstOffset, lastOffset, acknowledgeTypes }
+}
+
+function acknowledge(records: InFlightRecords, member: string, ...batches: AcknowledgedBatch[]): string {
+  return records.acknowledge(member, batches, { lockEndMs: LOCK_MS, rules: RULES })
+}
+
+function store(records: InFlightRecords, isStored = true, nowMs = 0): ReturnType<InFlightRecords['beginWrite']> {
+  const changes = records.beginWrite()
+  records.endWrite(isStored, nowMs, RULES)
+  return changes
+}
+
+function empty(startOffset = 0): InFlightRecords {
+  return new InFlightRecords({ startOffset, batches: [] })
+}
+
+function range(first: number, last: number, deliveryCount = 1): AcquiredRange {
+  return { first, last, deliveryCount }
+}
+
+test('records that all consumers have finished leave the memory, and the start moves', () => {
+  const records = empty()
+  assert.deepEqual(acquire(records, [batch(0, 9), batch(10, 19)]), [range(0, 19)])
+  assert.equal(acknowledge(records, 'a', ack(0, 14, ACCEPT)), 'to be stored')
+  assert.equal(records.startOffset, 0, 'Nothing is finished before it is stored')
+  assert.deepEqual(store(records), { startOffset: 15, batches: [], deliveryCompleteCount: 0 })
+  assert.equal(records.startOffset, 15)
+  assert.equal(acknowledge(records, 'a', ack(17, 19, ACCEPT)), 'to be stored')
+  const stored = [{ firstOffset: 17, lastOffset: 19, deliveryState: 2, deliveryCount: 1 }]
+  assert.deepEqual(store(records), { startOffset: 15, batches: stored, deliveryCompleteCount: 3 })
+  assert.equal(acknowledge(records, 'a', ack(15, 16, ACCEPT, REJECT)), 'to be stored')
+  store(records)
+  assert.deepEqual([records.startOffset, records.endOffset, records.isUnsaved], [20, 20, false])
+})
+
+test('a released record is delivered again, to anyone, until its deliveries are used up', () => {
+  const records = empty()
+  for (let count = 1; count <= RULES.deliveriesMax; count++) {
+    assert.deepEqual(acquire(records, [batch(0, 0)], { member: `m${count}` }), [range(0, 0, count)])
+    assert.equal(acknowledge(records, `m${count}`, ack(0, 0, RELEASE)), 'to be stored')
+    store(records)
+  }
+  assert.deepEqual([records.startOffset, records.nextOffset(0)], [1, 1])
+})
+
+test('a lock that ends releases its records at once, and a renewed one does not end', () => {
+  const records = empty()
+  acquire(records, [batch(0, 9)])
+  assert.equal(records.acknowledge('a', [ack(3, 5, RENEW)], { lockEndMs: 50, rules: RULES }), 'done')
+  assert.equal(records.expiryMs, LOCK_MS)
+  records.expire(LOCK_MS, RULES)
+  assert.deepEqual([records.expiryMs, records.isUnsaved], [50, true])
+  assert.deepEqual(acquire(records, [batch(0, 9)], { member: 'b', nowMs: 30 }), [range(0, 2, 2), range(6, 9, 2)])
+  assert.equal(acknowledge(records, 'a', ack(2, 3, ACCEPT)), 'INVALID_RECORD_STATE')
+  assert.equal(acknowledge(records, 'a', ack(3, 5, ACCEPT)), 'to be stored')
+})
+
+test('an acknowledgement that is not stored leaves the record with its consumer, unless the lock has ended', () => {
+  const records = empty()
+  acquire(records, [batch(0, 9)])
+  assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
+  assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'INVALID_RECORD_STATE')
+  store(records, false)
+  assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
+  const first = records.beginWrite()
+  records.expire(LOCK_MS, RULES)
+  assert.deepEqual([first.startOffset, records.nextOffset(0)], [5, 5], 'The write decides about the first records')
+  records.endWrite(false, LOCK_MS, RULES)
+  assert.equal(records.nextOffset(0), 0)
+})
+
+test('an acknowledgement with one wrong record changes nothing', () => {
+  const records = empty(10)
+  assert.equal(acknowledge(records, 'a', ack(10, 11, ACCEPT)), 'INVALID_RECORD_STATE')
+  acquire(records, [batch(10, 14)])
+  acquire(records, [batch(15, 19)], { member: 'b' })
+  assert.equal(acknowledge(records, 'a', ack(10, 11, ACCEPT), ack(14, 15, ACCEPT)), 'INVALID_RECORD_STATE')
+  assert.equal(acknowledge(records, 'a', ack(10, 11, ACCEPT), ack(11, 12, ACCEPT)), 'INVALID_RECORD_STATE')
+  assert.equal(acknowledge(records, 'b', ack(15, 20, ACCEPT)), 'INVALID_REQUEST')
+  assert.equal(acknowledge(records, 'a', ack(9, 10, ACCEPT)), 'INVALID_RECORD_STATE')
+  assert.equal(records.isUnsaved, false)
+})
+
+test('a consumer whose lock has ended cannot finish a record that another one has finished', () => {
+  const records = empty()
+  acquire(records, [batch(0, 0)])
+  records.expire(LOCK_MS, RULES)
+  acquire(records, [batch(0, 0)], { member: 'b' })
+  acknowledge(records, 'b', ack(0, 0, ACCEPT))
+  store(records)
+  assert.equal(records.startOffset, 1)
+  assert.equal(acknowledge(records, 'a', ack(0, 0, ACCEPT)), 'INVALID_RECORD_STATE')
+})
+
+test('what has no records is finished without a consumer', () => {
+  const records = empty()
+  const log = [batch(0, 1), batch(2, 2, false), batch(5, 6)]
+  assert.deepEqual(acquire(records, log), [range(0, 1), range(5, 6)])
+  acknowledge(records, 'a', ack(0, 1, GAP))
+  store(records)
+  assert.equal(records.startOffset, 5)
+  // The log was compacted after the records were released.
+  records.release('a', RULES)
+  assert.deepEqual(acquire(records, [batch(6, 6)]), [range(6, 6, 2)])
+  assert.equal(records.startOffset, 6)
+})
+
+test('the log moves its start over records in flight', () => {
+  const records = empty()
+  acquire(records, [batch(0, 9)])
+  records.logStartsAt(5, RULES)
+  assert.deepEqual([records.startOffset, records.isUnsaved], [5, true])
+  assert.equal(acknowledge(records, 'a', ack(0, 9, ...new Array(10).fill(ACCEPT))), 'to be stored')
+  assert.deepEqual(store(records), { startOffset: 10, batches: [], deliveryCompleteCount: 0 })
+  records.logStartsAt(100, RULES)
+  assert.deepEqual([records.startOffset, records.endOffset], [100, 100])
+})
+
+test('a batch is delivered whole, or cut where the consumer asks for a number of records', () => {
+  const log = [batch(0, 9), batch(10, 19), batch(20, 29)]
+  assert.deepEqual(acquire(empty(), log, { max: 11 }), [range(0, 19)])
+  assert.deepEqual(acquire(empty(), log, { max: 11, isExact: true }), [range(0, 10)])
+  assert.deepEqual(acquire(empty(), log, { rangeRecordsMax: 15 }), [range(0, 19), range(20, 29)])
+})
+
+test('records in flight are bounded, and those that are released within are delivered', () => {
+  const rules = { ...RULES, recordsInFlightMax: 100 }
+  const records = empty()
+  assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(0, 179)])
+  assert.equal(records.mayAcquire(rules, 0), false)
+  acknowledge(records, 'a', ack(50, 59, RELEASE))
+  store(records)
+  assert.equal(records.mayAcquire(rules, 0), true)
+  assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(50, 59, 2)])
+  assert.deepEqual(acquire(empty(), [batch(0, 999_999)], { rules }), [range(0, 99)], 'A huge batch comes in parts')
+})
+
+test('records that fail with others are delivered in smaller and smaller pieces', () => {
+  const rules = { ...RULES, deliveriesMax: 10 }
+  const records = new InFlightRecords({
+    startOffset: 0,
+    batches: [{ firstOffset: 0, lastOffset: 499, deliveryState: 0, deliveryCount: 5 }],
+  })
+  const pieces: number[] = []
+  for (let round = 0; round < 6; round++) {
+    const acquired = acquire(records, [batch(0, 199), batch(200, 599)], { rules })
+    assert.equal(acquired.length, 1)
+    pieces.push(acquired[0]!.last - acquired[0]!.first + 1)
+    records.release('a', rules)
+  }
+  assert.deepEqual(pieces, [250, 125, 62, 31, 1, 1])
+})
+
+test('a record comes alone at its last delivery, also after the limit was lowered', () => {
+  for (const [deliveryCount, deliveriesMax] of [
+    [2, 3],
+    [3, 3],
+  ] as const) {
+    const batches = [{ firstOffset: 0, lastOffset: 499, deliveryState: 0, deliveryCount }]
+    const records = new InFlightRecords({ startOffset: 0, batches })
+    const rules = { ...RULES, deliveriesMax }
+    assert.deepEqual(acquire(records, [batch(0, 499)], { rules }), [range(0, 0, deliveryCount + 1)])
+  }
+})
+
+test('what is stored is loaded again, and what no leader knows is available', () => {
+  const records = new InFlightRecords({
+    startOffset: 10,
+    batches: [
+      { firstOffset: 10, lastOffset: 11, deliveryState: 2, deliveryCount: 1 },
+      { firstOffset: 15, lastOffset: 19, deliveryState: 4, deliveryCount: 5 },
+      { firstOffset: 20, lastOffset: 20, deliveryState: 0, deliveryCount: 2 },
+    ],
+  })
+  assert.deepEqual([records.startOffset, records.endOffset], [12, 21])
+  const acquired = acquire(records, [batch(0, 22)])
+  assert.deepEqual(acquired, [range(12, 14), range(20, 20, 3), range(21, 22)])
+})
+
+test('an unprocessed record goes back without a count, also from its last delivery', () => {
+  const batches = [{ firstOffset: 0, lastOffset: 0, deliveryState: 0, deliveryCount: 4 }]
+  const records = new InFlightRecords({ startOffset: 0, batches })
+  for (let stop = 0; stop < 3; stop++) {
+    assert.deepEqual(acquire(records, [batch(0, 0)]), [range(0, 0, 5)])
+    assert.equal(acknowledge(records, 'a', ack(0, 0, UNPROCESSED)), 'done')
+    records.release('a', RULES)
+  }
+})
+
+test('finished records after a delayed one take no span, however they were finished', () => {
+  const records = empty()
+  acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
+  for (let at = 1; at < 3_000; at += 3) {
+    acquire(records, [batch(at, at + 1), batch(at + 2, at + 2, false)])
+    acknowledge(records, 'a', ack(at, at + 1, ACCEPT, REJECT))
+    assert.equal(store(records).deliveryCompleteCount, at + 2)
+  }
+  assert.deepEqual([records.spans.length, records.counts], [1, { locked: 0, waiting: 0, delayed: 1 }])
+})
+
+test('records that are due in random order all come when they are due', () => {
+  const random = seededRandom('due times')
+  const dueMs = Array.from({ length: 40_000 }, () => 1 + random.below(1_000))
+  const records = empty()
+  let delivered = 0
+  for (let nowMs = 0; nowMs <= 1_000; nowMs += 250) {
+    for (let from = records.nextOffset(nowMs); from < dueMs.length; from = records.nextOffset(nowMs)) {
+      const all = dueMs.slice(from, from + 500).map((ms, i) => ({ first: from + i, last: from + i, dueMs: ms }))
+      const read = { ...batch(from, from + all.length - 1), delayed: all.filter((one) => one.dueMs > nowMs) }
+      const ranges = acquire(records, [read], { nowMs })
+      acknowledge(records, 'a', ...ranges.map(({ first, last }) => ack(first, last, ACCEPT)))
+      for (const { first, last } of ranges) delivered += last - first + 1
+      store(records)
+    }
+    assert.equal(delivered, dueMs.filter((ms) => ms <= nowMs).length)
+  }
+})
+
+test('the index of ten million delayed records is small, and the next leader reads only what is due', () => {
+  const records = empty()
+  const [size, step] = [10_000_000, 50_000]
+  for (let at = 0; at < size; at += step) {
+    const delayed = Array.from({ length: step / 50 }, (_, i) => at + i * 50).map((first) => {
+      return { first, last: first + 49, dueMs: first === 7_000_000 ? 500 : 1_000 + (first % 977) }
+    })
+    acquire(records, [{ ...batch(at, at + step - 1), delayed }])
+  }
+  const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: 0, delayMs: 0 })
+  assert.ok(bytes.length < 200_000, `${bytes.length} bytes`)
+  const next = new InFlightRecords(store(records), { index: decodeDueIndex(bytes) })
+  assert.deepEqual([next.nextOffset(499), next.nextDueMs(499), next.counts.delayed], [size, 500, size])
+  const [from, end] = [next.nextOffset(500), next.readEnd(next.nextOffset(500), 500)]
+  assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
+})
+
+test('delayed records that are due take turns with new ones', () => {
+  const records = empty()
+  acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
+  const turns = (logEnd: number) => [1, 2, 3, 4].map(() => records.takeTurn(10, { rules: RULES, logEnd }))
+  assert.deepEqual(turns(1_001), [0, 1_000, 0, 1_000])
+  assert.deepEqual(turns(1_000), [0, 0, 0, 0])
+})
+
+test('a full index that merges its ranges is counted and logged', () => {
+  const [counters, logger, records] = [new ShareCounters(), new MemoryLogger(), empty()]
+  const reports = new BoundReports({ counters, logger, clock: new FakeTime() })
+  const delayed = Array.from({ length: 16_385 }, (_, i) => ({ first: i * 64, last: i * 64 + 63, dueMs: 1_000 }))
+  acquire(records, [{ ...batch(0, delayed.at(-1)!.last), delayed }])
+  reports.check(records, RULES)
+  reports.check(records, RULES)
+  assert.deepEqual([counters.indexCoarsenings, logger.lines.length], [1, 1])
+})
+
+test('the finished ranges of a stale index are removed a few at a time, and hide no due record', () => {
+  const ranges = Array.from({ length: 1_000 }, (_, i) => ({ first: i * 100, last: i * 100, dueMs: i % 2 ? 5 : 1_000 }))
+  const finished = ranges.slice(0, -1).map(({ first, dueMs }) => {
+    return { firstOffset: first + (dueMs === 5 ? 0 : 1), lastOffset: first + 99, deliveryState: 2, deliveryCount: 1 }
+  })
+  const index = { endOffset: 99_901, rangeSize: 64, ranges }
+  const records = new InFlightRecords({ startOffset: 0, batches: finished }, { index })
+  const version = records.indexVersion!
+  assert.equal(records.nextDueMs(10), 11, 'The search continues at once')
+  assert.ok(records.indexVersion! - version <= 16, `${records.indexVersion! - version} ranges in one call`)
+  assert.equal(Array.from({ length: 100 }, () => records.nextOffset(10)).at(-1), 99_900)
+})
+
+test('a new leader stores the number of finished records again, which may miss those of an unconfirmed write', () => {
+  const batches = [{ firstOffset: 1, lastOffset: 3, deliveryState: 2, deliveryCount: 1 }]
+  const records = new InFlightRecords({ startOffset: 0, batches })
+  assert.deepEqual([records.isUnsaved, store(records).deliveryCompleteCount, records.isUnsaved], [true, 3, false])
+})
+
+test('a record is finished only when its dead letter is stored, also by the next leader', () => {
+  const rules = { ...RULES, hasDeadLetters: true }
+  const records = empty()
+  acquire(records, [batch(0, 0)])
+  records.acknowledge('a', [ack(0, 0, REJECT)], { lockEndMs: LOCK_MS, rules })
+  const next = new InFlightRecords(store(records))
+  const dead = next.deadRanges(rules)
+  assert.deepEqual(dead, [{ first: 0, last: 0, deliveryCount: 1, cause: 'rejected' }])
+  assert.deepEqual([next.startOffset, next.nextOffset(0)], [0, 1])
+  next.archive(dead)
+  assert.equal(store(next).startOffset, 1)
+})
+
+test('unfinished records that the log has lost are counted, and get dead letters', () => {
+  const rules = { ...RULES, hasDeadLetters: true }
+  const records = empty()
+  acquire(records, [batch(0, 3)])
+  acknowledge(records, 'a', ack(1, 2, ACCEPT))
+  store(records)
+  assert.equal(records.logStartsAt(10, rules), 8)
+  assert.deepEqual(acquire(records, [batch(10, 10)]), [range(10, 10)], 'Later records do not wait')
+  const dead = records.deadRanges(rules)
+  assert.deepEqual(
+    dead.map(({ first, last, cause }) => `${first}-${last} ${cause}`),
+    ['0-0 deleted', '3-9 deleted'],
+  )
+  records.archive(dead)
+  assert.equal(records.startOffset, 10)
+})

@@ -1,0 +1,453 @@
+/**
+ * The records of a share partition, from the first unfinished one to the last one that was read. Owns the rules of delivery: where a fetch
+ * reads, what acknowledgements do, when a record is archived, and what has to be stored. A pure state machine: share-partition.ts reads the
+ * log, stores the changes and knows the time.
+ *
+ * Each of these records is in flight (record-spans.ts), finished (finished-records.ts), or covered by a range of the index of delayed
+ * records (due-index.ts). Only the first kind has a state of its own, and the group's settings bound their number.
+ *
+ * A consumer's acknowledgement takes effect when it is stored. If that fails, the consumer still has the record. A lock that ends takes
+ * effect at once and is stored later: a leader that takes over in between delivers the record with the previous count.
+ */
+import { assert, type OffsetRange } from '@ottla/base'
+import type { ErrorName } from '@ottla/protocol'
+import { ACK_TYPES, type AcknowledgedBatch, typedRanges } from './acknowledged-batches.ts'
+import {
+  type BatchesRead,
+  type DeadRange,
+  type DeliveryRules,
+  type RecordChanges,
+  type RecordCounts,
+  STORED_STATES,
+  type StateBatch,
+  type StoredRecords,
+} from './delivery-types.ts'
+import { DueIndex, type DueSnapshot, UNREAD_MS } from './due-index.ts'
+import { FinishedRecords, isFinal, rangeOf } from './finished-records.ts'
+import { LogPass } from './log-pass.ts'
+import { type AcquiredRange, type Acquisition, Taking } from './record-acquirer.ts'
+import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-spans.ts'
+import { type SpanTotals, totalsOf } from './span-totals.ts'
+
+export interface InFlightOptions {
+  /** False if the records are not stored like this. */
+  readonly isStored?: boolean
+  /** Without it, all unfinished records are read again. */
+  readonly index?: DueSnapshot | null
+}
+
+/** `deliveryCompleteCount` has 32 bits. */
+const COUNT_MAX = 0x7fff_ffff
+/** So many ranges get their dead letters at a time. */
+const DEAD_RANGES_MAX = 1_000
+/** A search for a due record removes at most so many finished ranges. A stored index may have thousands, and each costs a pass over it. */
+const STALE_RANGES_MAX = 8
+
+export class InFlightRecords {
+  /** How many records were rejected, reached the delivery limit, or were deleted unfinished. */
+  archivedCount = 0
+  /** The unfinished records below the start of the spans were deleted from the log, and wait for their dead letters. */
+  readonly #spans: RecordSpans
+  readonly #finished: FinishedRecords
+  readonly #index = new DueIndex()
+  /** NaN if it is not known what is stored: the outcome of a write is unknown. */
+  #storedStart: number
+  #write: { readonly startOffset: number; readonly finished: readonly StateBatch[] } | null = null
+  /** The log has no records below. */
+  #deletedBelow = -1
+  /** No lock ends earlier. */
+  #firstLockEndMs = Infinity
+  #lastTotals: SpanTotals
+  /** Whether the last read was for delayed records. */
+  #wasDelayedTurn = false
+
+  constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
+    this.#finished = new FinishedRecords(stored)
+    // The stored number of finished records is written again: it misses those of a write whose response the last leader did not get.
+    this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
+    if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
+    const spans = new RecordSpans(this.startOffset)
+    for (const batch of stored.batches.filter((one) => !isFinal(one) && one.deliveryCount > 0)) {
+      const state = batch.deliveryState === STORED_STATES.archiving ? 'archiving' : 'available'
+      for (const { first, last } of this.#finished.unfinishedIn(rangeOf(batch))) {
+        if (first > spans.end) spans.append(first - 1, IDLE)
+        spans.append(last, {
+          ...IDLE,
+          state,
+          deliveryCount: batch.deliveryCount,
+          storing: isStored ? 'nothing' : 'due',
+        })
+      }
+    }
+    const end = Math.max(this.#finished.endOffset, index?.endOffset ?? 0)
+    if (end > spans.end) spans.append(end - 1, IDLE)
+    this.#spans = spans
+    this.#lastTotals = totalsOf(spans)
+    if (index !== null) this.#index.restore(index)
+    this.#index.markUnread({ first: index?.endOffset ?? 0, last: spans.end - 1 })
+    this.#dropFinished()
+  }
+
+  get startOffset(): number {
+    return this.#finished.startOffset
+  }
+
+  /** The records from here on have not been read. */
+  get endOffset(): number {
+    return this.#spans.end
+  }
+
+  /** The first record that may be due, and that can be acquired then. It may not have been produced yet. `nowMs`: wall time. */
+  nextOffset(nowMs: number, rules?: DeliveryRules): number {
+    const undelayed = this.#firstUndelayed(nowMs)
+    return rules === undefined || this.#hasCapacity(rules) ? Math.min(undelayed, this.#firstDue(nowMs)) : undelayed
+  }
+
+  /**
+   * Where the next read begins: at `nextOffset`, except that delayed records take turns with released and new ones. In a large index some
+   * range is always due, so the others would never be read. `logEnd`: the offset after the last record that consumers may read.
+   */
+  takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
+    const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
+    // Records that the previous leader had in flight keep their place in the order of offsets.
+    const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
+    const yields = isDelayed && this.#wasDelayedTurn && undelayed < (this.isFull ? this.endOffset : logEnd)
+    this.#wasDelayedTurn = isDelayed && !yields
+    return yields ? undelayed : next
+  }
+
+  #firstUndelayed(nowMs: number): number {
+    return this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
+  }
+
+  /** Where a read from `offset`, a `nextOffset`, can end: the records that follow are not known to be due. May be Infinity. */
+  readEnd(offset: number, nowMs: number): number {
+    if (offset >= this.endOffset || this.#index.ranges.length === 0) return Infinity
+    const span = this.#spans.at(offset)
+    const end = Math.max(span.state === 'idle' ? offset : span.last, this.#index.dueUntil(offset, nowMs)) + 1
+    return end >= this.endOffset ? Infinity : end
+  }
+
+  /** Whether a consumer may acquire records, if the log has them. */
+  mayAcquire(rules: DeliveryRules, nowMs: number): boolean {
+    return this.nextOffset(nowMs, rules) < this.endOffset || (this.#hasCapacity(rules) && !this.isFull)
+  }
+
+  #hasCapacity({ recordsInFlightMax }: DeliveryRules): boolean {
+    return this.#totals.inFlight < recordsInFlightMax && this.#finished.hasCapacity
+  }
+
+  /** The first waiting record of the range that is due for longest. Infinity if there is none, or the search continues at `nextDueMs`. */
+  #firstDue(nowMs: number): number {
+    let removed = 0
+    for (let range = this.#index.earliest; range !== undefined && range.dueMs <= nowMs; range = this.#index.earliest) {
+      if (removed++ === STALE_RANGES_MAX) break
+      let at = this.#finished.unfinishedFrom(range.first).first
+      while (at <= range.last && this.#spans.at(at).state !== 'idle') {
+        at = this.#finished.unfinishedFrom(this.#spans.at(at).last + 1).first
+      }
+      if (at > range.first) this.#index.remove({ first: range.first, last: Math.min(at - 1, range.last) })
+      if (at <= range.last) return at
+    }
+    return Infinity
+  }
+
+  /** When more records may be due, in wall ms. Infinity: there are none, or the index has due ones already. */
+  nextDueMs(nowMs: number): number {
+    const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
+    const isDue = this.#firstDue(nowMs) !== Infinity
+    const indexedMs = isDue ? Infinity : Math.max(nowMs + 1, this.#index.earliest?.dueMs ?? Infinity)
+    return this.#totals.available.reduce((first, { dueMs }) => Math.min(first, later(dueMs)), indexedMs)
+  }
+
+  /** The rules of when records are due have changed. */
+  forgetDueTimes(): void {
+    this.#index.markUnread({ first: this.#spans.start, last: this.endOffset - 1 })
+    this.#spans.changeAll((span) => (span.dueMs === -Infinity ? span : { ...span, dueMs: -Infinity }))
+  }
+
+  /** Whether too many unfinished records are scattered between finished ones to read new records. */
+  get isFull(): boolean {
+    return this.#finished.isFull
+  }
+
+  get counts(): RecordCounts {
+    const { locked, inFlight } = this.#totals
+    const unfinished = this.endOffset - this.startOffset - this.#finished.count
+    return { locked, waiting: inFlight - locked, delayed: unfinished - inFlight }
+  }
+
+  /** Consecutive records in the same state are one span. */
+  get spansInFlight(): number {
+    return this.#totals.spansInFlight
+  }
+
+  get #totals(): SpanTotals {
+    if (this.#lastTotals.version !== this.#spans.version) this.#lastTotals = totalsOf(this.#spans)
+    return this.#lastTotals
+  }
+
+  /**
+   * The log has no records below `offset` any more. Acknowledgements of them are ignored. Returns how many of them were not finished, and
+   * not on their way to it.
+   */
+  logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
+    const first = this.#spans.start
+    if (offset <= first) return 0
+    const below = this.#spans.all
+      .filter((span) => span.first < offset)
+      .map((span) => ({ ...span, last: Math.min(span.last, offset - 1) }))
+    this.#finished.addUnsaved(below.filter(isFinishing).map(stateBatch))
+    const deleted = this.#finished.unfinishedCount({ first, last: offset - 1 })
+    const count = deleted - sizeOf(below.filter(({ state, next }) => (next ?? state) === 'archiving'))
+    this.archivedCount += count
+    this.#deletedBelow = offset
+    this.#spans.dropBelow(offset)
+    if (hasDeadLetters !== true) this.#finished.add([{ first: 0, last: offset - 1 }])
+    this.#dropFinished()
+    return count
+  }
+
+  /** Acquires records of these batches. What has no records, or is missing in the log, is finished. */
+  acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
+    const taking = new Taking(wanted, rules.deliveriesMax)
+    const capacity = rules.recordsInFlightMax - this.#totals.inFlight
+    new LogPass({ spans: this.#spans, finished: this.#finished, index: this.#index, taking, rules, capacity }).run(read)
+    if (taking.ranges.length > 0) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, wanted.lockEndMs)
+    this.#dropFinished()
+    return taking.ranges
+  }
+
+  /**
+   * Takes a consumer's acknowledgements, all of them or none. They take effect when they are stored; a renewal and the return of an
+   * unprocessed record at once. Returns the error, or whether there is something to store.
+   */
+  acknowledge(
+    memberId: string,
+    batches: readonly AcknowledgedBatch[],
+    { lockEndMs, rules }: { readonly lockEndMs: number; readonly rules: DeliveryRules },
+  ): ErrorName | 'to be stored' | 'done' {
+    const { start, end } = this.#spans
+    let after = start
+    for (const { firstOffset, lastOffset } of batches) {
+      if (lastOffset < this.#deletedBelow) continue
+      const first = Math.max(firstOffset, this.#deletedBelow)
+      // Some consumer has finished the records below the start. An offset that is named twice would be acknowledged already.
+      if (start === end || first < after) return 'INVALID_RECORD_STATE'
+      if (lastOffset >= end) return 'INVALID_REQUEST'
+      after = lastOffset + 1
+      if (!this.#isHeldBy(memberId, first, lastOffset)) return 'INVALID_RECORD_STATE'
+    }
+    let isDone = true
+    for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, start)])) {
+      this.#spans.change(first, last, (span) => {
+        if (type === ACK_TYPES.renew) return { ...span, lockEndMs }
+        // A delivery is not stored, so there is nothing to take back.
+        if (type === ACK_TYPES.unprocessed)
+          return { ...IDLE, state: 'available', deliveryCount: span.deliveryCount - 1 }
+        isDone = false
+        return {
+          ...span,
+          next: this.#nextState(span, type, rules),
+          isRejected: type === ACK_TYPES.reject,
+          storing: 'due',
+        }
+      })
+    }
+    return isDone ? 'done' : 'to be stored'
+  }
+
+  #nextState(
+    span: RecordSpan,
+    type: number,
+    { deliveriesMax, hasDeadLetters }: DeliveryRules,
+  ): NonNullable<Delivery['next']> {
+    if (type === ACK_TYPES.accept) return 'acknowledged'
+    if (type === ACK_TYPES.gap) return 'archived'
+    if (type === ACK_TYPES.release && span.deliveryCount < deliveriesMax) return 'available'
+    this.archivedCount += sizeOf([span])
+    return hasDeadLetters === true ? 'archiving' : 'archived'
+  }
+
+  #isHeldBy(memberId: string, first: number, last: number): boolean {
+    for (let at = first; at <= last; ) {
+      const span = this.#spans.at(at)
+      if (span.memberId !== memberId || span.next !== null) return false
+      at = span.last + 1
+    }
+    return true
+  }
+
+  /** The consumer has left: others get its records. */
+  release(memberId: string, rules: DeliveryRules): void {
+    this.#release((span) => span.memberId === memberId, rules)
+  }
+
+  /** Releases the records whose lock has ended. Returns how many. */
+  expire(nowMs: number, rules: DeliveryRules): number {
+    const released = this.#release(({ lockEndMs }) => lockEndMs <= nowMs, rules)
+    this.#firstLockEndMs = Infinity
+    for (const { lockEndMs, next } of this.#spans.all) {
+      if (next === null) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, lockEndMs)
+    }
+    return released
+  }
+
+  /** When to call `expire`. Infinity: no record is locked. */
+  get expiryMs(): number {
+    return this.#firstLockEndMs
+  }
+
+  /** What is being stored stays as it is: the write decides. */
+  #release(isMeant: (span: RecordSpan) => boolean, rules: DeliveryRules): number {
+    const archived: StateBatch[] = []
+    let count = 0
+    this.#spans.changeAll((span) => {
+      if (span.next !== null || !isMeant(span)) return span
+      count += sizeOf([span])
+      const next = this.#nextState(span, ACK_TYPES.release, rules)
+      if (next === 'available' || next === 'archiving')
+        return { ...IDLE, state: next, deliveryCount: span.deliveryCount, storing: 'due' }
+      archived.push(stateBatch({ ...span, next }))
+      return IDLE
+    })
+    this.#finished.addUnsaved(archived)
+    this.#dropFinished()
+    return count
+  }
+
+  /** Records that are finished as soon as their dead letters are stored. The caller writes those, and calls `archive`. */
+  deadRanges({ deliveriesMax }: DeliveryRules): readonly DeadRange[] {
+    const gone = this.#finished.unfinishedIn({ first: this.startOffset, last: this.#spans.start - 1 })
+    const deleted = Array.from(
+      gone.take(DEAD_RANGES_MAX),
+      (range): DeadRange => ({ ...range, deliveryCount: 0, cause: 'deleted' }),
+    )
+    if (deleted.length > 0 || this.#totals.archiving === 0) return deleted
+    const archiving = this.#spans.all.filter(({ state }) => state === 'archiving').slice(0, DEAD_RANGES_MAX)
+    // The cause is not stored. As in Kafka, the next leader infers it from the count.
+    return archiving.map(({ first, last, deliveryCount, isRejected }) => {
+      return {
+        first,
+        last,
+        deliveryCount,
+        cause: isRejected || deliveryCount < deliveriesMax ? 'rejected' : 'exhausted',
+      }
+    })
+  }
+
+  archive(ranges: readonly DeadRange[]): void {
+    const { start } = this.#spans
+    for (const { first, last } of ranges)
+      if (last >= start) this.#spans.change(Math.max(first, start), last, () => IDLE)
+    this.#finished.addUnsaved(ranges.map((range) => stateBatch({ ...IDLE, ...range, next: 'archived' })))
+    this.#dropFinished()
+  }
+
+  /** Whether there is anything to store. */
+  get isUnsaved(): boolean {
+    return this.#storedStart !== this.startOffset || this.#totals.isUnsaved || this.#finished.hasUnsaved
+  }
+
+  /** Rises when the index of delayed records changes. Null while it is empty. */
+  get indexVersion(): number | null {
+    return this.#index.ranges.length === 0 ? null : this.#index.version
+  }
+
+  get indexGrain(): Readonly<Pick<DueIndex, 'coarsenings' | 'rangeSize'>> {
+    return this.#index
+  }
+
+  /** It is true only together with the result of a `beginWrite` in the same turn. */
+  indexSnapshot(): DueSnapshot {
+    const deleted =
+      this.startOffset < this.#spans.start ? [{ first: this.startOffset, last: this.#spans.start - 1 }] : []
+    return this.#index.snapshot(this.endOffset, [
+      ...deleted,
+      ...this.#spans.all.filter(({ state }) => state !== 'idle'),
+    ])
+  }
+
+  /** Returns what has to be stored. The caller writes it and calls `endWrite`. */
+  beginWrite(): RecordChanges {
+    assert(this.#write === null, 'There is one write at a time')
+    const finishing = this.#spans.all.filter(isFinishing)
+    let startOffset = this.startOffset
+    for (const { first, last } of finishing)
+      if (first === startOffset) startOffset = this.#finished.unfinishedFrom(last + 1).first
+    const finished = this.#finished.takeUnsaved()
+    const changed = [...finished, ...this.#spans.all.filter(({ storing }) => storing === 'due').map(stateBatch)]
+    const batches = changed
+      .filter(({ lastOffset }) => lastOffset >= startOffset)
+      .sort((a, b) => a.firstOffset - b.firstOffset)
+    const count = this.#finished.count + sizeOf(finishing) - (startOffset - this.startOffset)
+    this.#write = { startOffset, finished }
+    this.#spans.changeAll((span) => (span.storing === 'due' ? { ...span, storing: 'under way' } : span))
+    return { startOffset, batches, deliveryCompleteCount: Math.min(count, COUNT_MAX) }
+  }
+
+  /** `isStored` is false if the write has failed, or if its outcome is not known. */
+  endWrite(isStored: boolean, nowMs: number, rules: DeliveryRules): void {
+    assert(this.#write !== null, 'A write that ends has begun')
+    this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
+    if (isStored)
+      this.#finished.add(this.#spans.all.filter((span) => span.storing === 'under way' && isFinishing(span)))
+    else this.#finished.addUnsaved(this.#write.finished)
+    this.#write = null
+    this.#spans.changeAll((span) =>
+      span.storing !== 'under way' ? span : isStored ? asStored(span) : asNotStored(span),
+    )
+    if (!isStored) this.expire(nowMs, rules)
+    this.#dropFinished()
+  }
+
+  #dropFinished(): void {
+    this.#spans.dropBelow(this.startOffset)
+    const { start, end } = this.#spans
+    if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
+    // A stored index omits finished records. If a coordinator of an earlier release has dropped some of those, they are read again.
+    const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
+    if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
+  }
+
+  /** Checks what must hold, for tests. */
+  verify(): void {
+    this.#spans.verify()
+    for (const span of this.#spans.all) {
+      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock ends before `expiryMs`')
+      const isUnfinished = this.#finished.unfinishedCount(span) === sizeOf([span])
+      assert(span.state === 'idle' || isUnfinished, 'A record in flight is not finished')
+    }
+  }
+
+  get spans(): readonly RecordSpan[] {
+    return this.#spans.all
+  }
+}
+
+function sizeOf(ranges: readonly OffsetRange[]): number {
+  return ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0)
+}
+
+/** Whether the records are finished as soon as that is stored. */
+function isFinishing({ next }: Delivery): boolean {
+  return next === 'acknowledged' || next === 'archived'
+}
+
+function asStored(span: RecordSpan): Delivery {
+  const { next, deliveryCount, isRejected } = span
+  if (next === null) return { ...span, storing: 'nothing' }
+  return next === 'available' || next === 'archiving' ? { ...IDLE, state: next, deliveryCount, isRejected } : IDLE
+}
+
+function asNotStored(span: RecordSpan): Delivery {
+  return span.next === null
+    ? { ...span, storing: 'due' }
+    : { ...span, next: null, isRejected: false, storing: 'nothing' }
+}
+
+function stateBatch({ first, last, state, next, deliveryCount }: RecordSpan): StateBatch {
+  const stored = next ?? state
+  assert(stored !== 'acquired' && stored !== 'idle', 'It is not stored that a record is acquired')
+  return { firstOffset: first, lastOffset: last, deliveryState: STORED_STATES[stored], deliveryCount }
+}

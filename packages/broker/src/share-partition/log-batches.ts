@@ -1,0 +1,72 @@
+/** Which batches of a read have records for consumers. */
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchLastOffset,
+  batchProducerId,
+  batchRecordCount,
+  isControl,
+  isTransactional,
+  nextBatchAt,
+} from '@ottla/protocol/records'
+import type { AbortedTransaction } from '@ottla/storage'
+import type { LogBatch } from './delivery-types.ts'
+import type { Look } from './due-times.ts'
+import type { AcquiredRange } from './record-acquirer.ts'
+
+/** `parts` are whole batches in the order of their offsets. Ends where `look` has enough. */
+export function logBatches(
+  parts: readonly Buffer[],
+  aborted: readonly AbortedTransaction[],
+  look: Look = () => [],
+): LogBatch[] {
+  const abortedOf = Map.groupBy(aborted, ({ producerId }) => producerId)
+  const batches: LogBatch[] = []
+  for (const part of parts) {
+    for (let at = 0, end = 0; at < part.length; at = end) {
+      end = nextBatchAt(part, at)
+      const [first, last, attributes] = [
+        batchBaseOffset(part, at),
+        batchLastOffset(part, at),
+        batchAttributes(part, at),
+      ]
+      const isAborted =
+        isTransactional(attributes) &&
+        abortedOf.get(batchProducerId(part, at))?.some((one) => one.firstOffset <= first && last <= one.lastOffset) ===
+          true
+      const hasRecords = !isControl(attributes) && !isAborted && batchRecordCount(part, at) > 0
+      const delayed = hasRecords ? look(part.subarray(at, end)) : []
+      if (delayed === null) return batches
+      batches.push({ first, last, hasRecords, delayed })
+    }
+  }
+  return batches
+}
+
+/** The offset after the last of these whole batches; `from` if there is none. */
+export function endOf(parts: readonly Buffer[], from: number): number {
+  const last = logBatches(parts.slice(-1), []).at(-1)
+  return last === undefined ? from : last.last + 1
+}
+
+/** The batches with records of these ranges. Ranges and batches are in the order of their offsets. */
+export function batchesWith(parts: readonly Buffer[], ranges: readonly AcquiredRange[]): Buffer[] {
+  const kept: Buffer[] = []
+  let next = 0
+  for (const part of parts) {
+    let begin = -1
+    for (let at = 0, end = 0; at < part.length; at = end) {
+      end = nextBatchAt(part, at)
+      const [first, last] = [batchBaseOffset(part, at), batchLastOffset(part, at)]
+      while (next < ranges.length && ranges[next]!.last < first) next++
+      const isWanted = next < ranges.length && ranges[next]!.first <= last
+      if (isWanted && begin < 0) begin = at
+      if (!isWanted && begin >= 0) {
+        kept.push(part.subarray(begin, at))
+        begin = -1
+      }
+    }
+    if (begin >= 0) kept.push(part.subarray(begin))
+  }
+  return kept
+}

@@ -1,0 +1,128 @@
+/**
+ * One pass of a fetch over batches of the log. Acquires the records that are due, enters the others into the index of delayed records, and
+ * finishes offsets without a record. record-acquirer.ts decides how many records the fetch gets. Pure.
+ */
+import {
+  type BatchesRead,
+  type DeliveryRules,
+  type LogBatch,
+  STORED_STATES,
+  type StateBatch,
+} from './delivery-types.ts'
+import type { DelayedRange, DueIndex } from './due-index.ts'
+import type { FinishedRecords } from './finished-records.ts'
+import type { Taking } from './record-acquirer.ts'
+import { type Delivery, IDLE, type RecordSpan, type RecordSpans } from './record-spans.ts'
+
+export interface LogPassOptions {
+  readonly spans: RecordSpans
+  readonly finished: FinishedRecords
+  readonly index: DueIndex
+  readonly taking: Taking
+  readonly rules: DeliveryRules
+  /** How many more records may be in flight. */
+  readonly capacity: number
+}
+
+/** A pass ends after so many ranges of offsets without a record, which all go into the next write. */
+const GAPS_MAX = 5_000
+
+export class LogPass {
+  readonly #options: LogPassOptions
+  readonly #delayed: DelayedRange[] = []
+  readonly #gaps: StateBatch[] = []
+  #capacity: number
+  /** All offsets below are dealt with. */
+  #at = 0
+
+  constructor(options: LogPassOptions) {
+    this.#options = options
+    this.#capacity = options.capacity
+  }
+
+  run({ from, batches, nowMs }: BatchesRead): void {
+    const { spans, index, finished } = this.#options
+    const first = Math.max(from, spans.start)
+    // The offsets between the end and this one have not been read.
+    if (first > spans.end) return
+    this.#at = first
+    for (const batch of batches) if (!this.#pass(batch)) break
+    if (this.#at > first) index.replace({ first, last: this.#at - 1 }, { found: this.#delayed, nowMs })
+    finished.addUnsaved(this.#gaps)
+  }
+
+  /** Returns whether the pass continues, as the other methods do. */
+  #pass({ first, last, hasRecords, delayed }: LogBatch): boolean {
+    if (!this.#skip(hasRecords ? first - 1 : last)) return false
+    for (const range of delayed) {
+      if (!this.#take(range.first - 1)) return false
+      if (!this.#delay(range)) return false
+    }
+    return this.#take(last)
+  }
+
+  /** The offsets up to `last` have no records. */
+  #skip(last: number): boolean {
+    if (last >= this.#at && this.#gaps.length >= GAPS_MAX) return false
+    return this.#eachUnfinished(last, ({ first, last, deliveryCount }) => {
+      this.#gaps.push({ firstOffset: first, lastOffset: last, deliveryState: STORED_STATES.archived, deliveryCount })
+      this.#set(last, IDLE)
+      return true
+    })
+  }
+
+  #delay({ last, dueMs }: DelayedRange): boolean {
+    return this.#eachUnfinished(last, (part) => {
+      const isIdle = part.state === 'idle'
+      if (isIdle) this.#delayed.push({ first: part.first, last: part.last, dueMs })
+      // A released record is not due if the delay was raised, or if this leader's clock is slower. It keeps its delivery count.
+      this.#set(part.last, isIdle ? IDLE : { ...part, dueMs })
+      return true
+    })
+  }
+
+  #take(last: number): boolean {
+    const { taking, rules, spans } = this.#options
+    if (last < this.#at) return true
+    if (!taking.beginBatch()) return false
+    return this.#eachUnfinished(last, ({ first, last, state, deliveryCount: before }) => {
+      const isIdle = state === 'idle'
+      if (isIdle && this.#capacity <= 0) return false
+      const sizeMax = !isIdle ? Infinity : taking.isExact ? this.#capacity : rules.recordsInFlightMax
+      const run = isIdle ? 0 : spans.at(first).last - first + 1
+      const count = taking.allow(before, { run, size: Math.min(last - first + 1, sizeMax) })
+      if (count === 0) return false
+      if (isIdle) this.#capacity -= count
+      const { memberId, lockEndMs } = taking.wanted
+      const deliveryCount = before + 1
+      taking.add({ first, last: first + count - 1, deliveryCount })
+      this.#set(first + count - 1, { ...IDLE, state: 'acquired', deliveryCount, memberId, lockEndMs })
+      return true
+    })
+  }
+
+  /** Calls `visit` for the unfinished records up to `last` that are idle or available. It calls `#set`, or returns false. */
+  #eachUnfinished(last: number, visit: (part: RecordSpan) => boolean): boolean {
+    const { spans, finished } = this.#options
+    while (this.#at <= last) {
+      const open = finished.unfinishedFrom(this.#at)
+      this.#at = Math.min(open.first, last + 1)
+      if (this.#at > last) break
+      const isNew = this.#at >= spans.end
+      if (isNew && finished.isFull) return false
+      const span = isNew ? { ...IDLE, last } : spans.at(this.#at)
+      const part = { ...span, first: this.#at, last: Math.min(span.last, open.last, last) }
+      if (span.state !== 'idle' && span.state !== 'available') this.#at = part.last + 1
+      else if (!visit(part)) return false
+    }
+    return true
+  }
+
+  /** Gives the records from the current offset to `last`, which are in one span or new, this state. */
+  #set(last: number, delivery: Delivery): void {
+    const { spans } = this.#options
+    if (this.#at >= spans.end) spans.append(last, delivery)
+    else if (delivery !== IDLE || spans.at(this.#at).state !== 'idle') spans.change(this.#at, last, () => delivery)
+    this.#at = last + 1
+  }
+}

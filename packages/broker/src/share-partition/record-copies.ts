@@ -1,0 +1,74 @@
+/**
+ * Reads the keys, values and headers that dead letters copy. It moves forward through the log, so it reads each batch once however many
+ * letters come from it, and holds one batch at a time.
+ */
+import { nextTurn, type Timers } from '@ottla/base/time'
+import { batchesIn, batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
+import { LATE_LEASE } from '@ottla/storage'
+import type { Partition } from '../partition/partition.ts'
+
+export interface RecordCopy {
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  readonly headers: readonly RecordHeader[]
+}
+
+/** Each takes `remote.fetch.max.wait.ms`, half a second by default. */
+const LATE_READS_MAX = 20
+
+export class RecordCopies {
+  readonly #partition: Partition
+  readonly #timers: Pick<Timers, 'endOfTurn'>
+  #batch: { readonly reader: RecordReader; readonly lastOffset: number } | null = null
+
+  constructor(partition: Partition, timers: Pick<Timers, 'endOfTurn'>) {
+    this.#partition = partition
+    this.#timers = timers
+  }
+
+  /** Call it with ascending offsets. Null if the log does not have the record any more. Rejects if it cannot be read. */
+  async at(offset: number): Promise<RecordCopy | null> {
+    if (this.#batch === null || this.#batch.lastOffset < offset) {
+      const batch = await this.#read(offset)
+      this.#batch = batch && { reader: new RecordReader(batch), lastOffset: batchLastOffset(batch, 0) }
+    }
+    if (this.#batch === null) return null
+    try {
+      return copyAt(this.#batch.reader, offset)
+    } catch (error) {
+      // The reader may have stopped in the middle of a record.
+      this.#batch = null
+      throw error
+    }
+  }
+
+  async #read(offset: number): Promise<Buffer | null> {
+    // A read from memory does not yield to the event loop.
+    await nextTurn(this.#timers)
+    for (let late = 0; late <= LATE_READS_MAX; late++) {
+      if (offset < this.#partition.logStartOffset) return null
+      // A new leader's high watermark may be behind that of the previous one. The read would be empty.
+      if (offset >= this.#partition.highWatermark) throw new Error('The high watermark has not reached the record yet')
+      const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
+      // The object store needs longer, and the next read continues with what has arrived.
+      if (lease === LATE_LEASE) continue
+      try {
+        return copyOf(lease.parts.flatMap((part) => [...batchesIn(part)])[0] ?? null)
+      } finally {
+        lease.release()
+      }
+    }
+    throw new Error('The object store has not responded in time')
+  }
+}
+
+function copyAt(reader: RecordReader, offset: number): RecordCopy | null {
+  while (reader.offset < offset) if (!reader.next()) return null
+  if (reader.offset > offset) return null
+  const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
+  return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }
+}
+
+function copyOf(bytes: Buffer | null): Buffer | null {
+  return bytes && Buffer.from(bytes)
+}

@@ -1,0 +1,161 @@
+/**
+ * The delivery states of the records of a share partition, as spans of offsets: neighbours in the same state are one span, so a
+ * thousand records that were delivered together take the memory of one. The spans have no gap between them. Owns how they are split and
+ * joined, and no rule of delivery (in-flight-records.ts). Pure.
+ */
+
+import { assert, firstIndex } from '@ottla/base'
+
+/** `idle`: the record is not in flight. It is finished, or it waits in the index of delayed records. */
+export type DeliveryState = 'idle' | 'available' | 'acquired' | 'archiving'
+
+export interface Delivery {
+  readonly state: DeliveryState
+  /** How often the record was delivered, with the delivery under way. */
+  readonly deliveryCount: number
+  /** The consumer that has acquired the record. Null in the other states. */
+  readonly memberId: string | null
+  /** When the lock of an acquired record ends, in monotonic ms. Infinity in the other states. */
+  readonly lockEndMs: number
+  /** What an acquired record becomes when that is stored. */
+  readonly next: 'available' | 'archiving' | 'acknowledged' | 'archived' | null
+  /** Whether a consumer's rejection is the reason for archiving the record. */
+  readonly isRejected: boolean
+  /** Whether the state, or the next one, has to be stored, or a write of it is under way. */
+  readonly storing: 'nothing' | 'due' | 'under way'
+  /** Of available records: none of them is due earlier, in wall ms. -Infinity if nothing is known of it, and in the other states. */
+  readonly dueMs: number
+}
+
+export const IDLE: Delivery = {
+  state: 'idle',
+  deliveryCount: 0,
+  memberId: null,
+  lockEndMs: Infinity,
+  next: null,
+  isRejected: false,
+  storing: 'nothing',
+  dueMs: -Infinity,
+}
+
+export interface RecordSpan extends Delivery {
+  readonly first: number
+  /** Inclusive. */
+  readonly last: number
+}
+
+export class RecordSpans {
+  /** Rises with each change. */
+  version = 0
+  #spans: RecordSpan[] = []
+  /** The offset after the last span. */
+  #end: number
+
+  constructor(start: number) {
+    this.#end = start
+  }
+
+  /** The first offset; `end` if there are no spans. */
+  get start(): number {
+    return this.#spans[0]?.first ?? this.#end
+  }
+
+  get end(): number {
+    return this.#end
+  }
+
+  get all(): readonly RecordSpan[] {
+    return this.#spans
+  }
+
+  /** The span with this offset, which must be inside. */
+  at(offset: number): RecordSpan {
+    return this.#spans[this.#indexOf(offset)]!
+  }
+
+  append(last: number, delivery: Delivery): void {
+    assert(last >= this.#end, 'Spans are appended at the end')
+    const span = { ...delivery, first: this.#end, last }
+    this.#end = last + 1
+    this.version++
+    pushJoined(this.#spans, span)
+  }
+
+  /** Changes the records from `first` to `last`. `change` may be called for parts of a span. */
+  change(first: number, last: number, change: (span: RecordSpan) => Delivery): void {
+    assert(first <= last && first >= this.start && last < this.#end, 'Only records inside are changed')
+    this.version++
+    const from = this.#indexOf(first)
+    const to = last <= this.#spans[from]!.last ? from : this.#indexOf(last)
+    const changed: RecordSpan[] = from > 0 ? [this.#spans[from - 1]!] : []
+    for (const span of this.#spans.slice(from, to + 1)) {
+      if (span.first < first) pushJoined(changed, { ...span, last: first - 1 })
+      const part = { ...span, first: Math.max(span.first, first), last: Math.min(span.last, last) }
+      pushJoined(changed, { ...change(part), first: part.first, last: part.last })
+      if (span.last > last) pushJoined(changed, { ...span, first: last + 1 })
+    }
+    const after = this.#spans[to + 1]
+    if (after !== undefined) pushJoined(changed, after)
+    this.#spans.splice(Math.max(0, from - 1), to - from + 1 + (from > 0 ? 1 : 0) + (after ? 1 : 0), ...changed)
+  }
+
+  changeAll(change: (span: RecordSpan) => Delivery): void {
+    const changed: RecordSpan[] = []
+    for (const span of this.#spans) {
+      const now = change(span)
+      pushJoined(changed, now === span ? span : { ...now, first: span.first, last: span.last })
+    }
+    this.version++
+    this.#spans = changed
+  }
+
+  /** Drops the records below `offset`, which may lie beyond the end. */
+  dropBelow(offset: number): void {
+    if (offset <= this.start && offset < this.#end) return
+    this.version++
+    if (offset >= this.#end) {
+      this.#spans = []
+      this.#end = offset
+      return
+    }
+    const index = this.#indexOf(offset)
+    const left = this.#spans[index]!
+    this.#spans.splice(0, index + 1, left.first < offset ? { ...left, first: offset } : left)
+  }
+
+  /** Checks what must hold, for tests. */
+  verify(): void {
+    for (const [i, span] of this.#spans.entries()) {
+      const next = this.#spans[i + 1]
+      assert(span.first <= span.last, 'A span has records')
+      assert((next?.first ?? this.#end) === span.last + 1, 'There is no gap between spans')
+      assert(next === undefined || !isSame(span, next), 'Neighbours in the same state are joined')
+      assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records wait for their time')
+      assert((span.state === 'acquired') === (span.memberId !== null), 'A record is acquired by a member')
+      assert(span.next === null || span.state === 'acquired', 'Only acquired records wait for their next state')
+    }
+  }
+
+  #indexOf(offset: number): number {
+    return firstIndex((index) => this.#spans[index]!.first > offset, { from: 1, to: this.#spans.length }) - 1
+  }
+}
+
+function pushJoined(spans: RecordSpan[], span: RecordSpan): void {
+  const before = spans.at(-1)
+  if (before !== undefined && isSame(before, span)) spans[spans.length - 1] = { ...before, last: span.last }
+  else spans.push(span)
+}
+
+function isSame(a: Delivery, b: Delivery): boolean {
+  return (
+    a.state === b.state &&
+    a.deliveryCount === b.deliveryCount &&
+    a.memberId === b.memberId &&
+    a.lockEndMs === b.lockEndMs &&
+    a.next === b.next &&
+    a.isRejected === b.isRejected &&
+    a.storing === b.storing &&
+    a.dueMs === b.dueMs
+  )
+}

@@ -1,0 +1,62 @@
+/** What this broker does for share groups as the leader of partitions: their consumers' sessions, and the records that these have. */
+import type { Clock } from '@ottla/base/time'
+import { type MetadataImage, partitionCounter } from '@ottla/metadata'
+import { type BrokerConfig, TopicConfig } from '../config.ts'
+import { SessionRoom } from '../quotas/session-capacity.ts'
+import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
+import { ShareCounters } from './share-counters.ts'
+import { SharePartitions } from './share-partitions.ts'
+import type { SharePersister } from './share-persister.ts'
+import { ShareSessions } from './share-sessions.ts'
+import { type ShareSettings, shareSettings } from './share-settings.ts'
+
+export interface ShareDeliveryOptions extends Omit<DeadLetterParts, 'settings' | 'counts'> {
+  readonly persister: SharePersister
+  readonly config: () => BrokerConfig
+  readonly image: () => MetadataImage
+  readonly newestImage: () => Promise<MetadataImage>
+  readonly clock: Clock
+}
+
+export class ShareDelivery {
+  readonly partitions: SharePartitions
+  readonly sessions: ShareSessions
+  readonly counters = new ShareCounters()
+  readonly #options: ShareDeliveryOptions
+
+  constructor(options: ShareDeliveryOptions) {
+    this.#options = options
+    const settings = (groupId: string): ShareSettings => this.settings(groupId)
+    this.partitions = new SharePartitions({
+      ...options,
+      settings,
+      delayMs: (topicId) => this.#delayMs(topicId),
+      deadLetters: new DeadLetters({ ...options, settings, counts: this.counters.deadLetters }),
+      counters: this.counters,
+    })
+    this.sessions = new ShareSessions({
+      sessionsMax: () => options.config().int('group.share.max.share.sessions'),
+      room: new SessionRoom(partitionCounter(options.image)),
+      onEnded: ({ groupId, memberId }, isLast) => {
+        options.probes?.reach('share.session-ended')
+        this.partitions.release(groupId, memberId)
+        if (isLast) this.partitions.leave(groupId)
+      },
+    })
+  }
+
+  /** Whether the cluster has share groups: the feature `share.version`. */
+  get isEnabled(): boolean {
+    return (this.#options.image().features.levels.get('share.version') ?? 0) >= 1
+  }
+
+  #delayMs(topicId: string): number {
+    const { image, config } = this.#options
+    const topic = image().topicsById.get(topicId)
+    return topic === undefined ? 0 : new TopicConfig(config(), topic.configs).number('share.delivery.delay.ms')
+  }
+
+  settings(groupId: string): ShareSettings {
+    return shareSettings(this.#options.image(), this.#options.config(), groupId)
+  }
+}

@@ -1,0 +1,273 @@
+/**
+ * One fetch of a share consumer, from the first read to the records that it has acquired. Reads the partitions that have records for it,
+ * each a part of the bytes that the consumer allows. If there is too little, it waits for a change of these partitions.
+ *
+ * Records are acquired last, and in the turn in which the reply is complete: a consumer that leaves before has none. Until the reply is
+ * sent, the records that it read stay in memory. They count in the broker's budget for replies.
+ */
+import { type ByteBudget, deferred } from '@ottla/base'
+import type { WithProbes } from '@ottla/base/probes'
+import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
+import type { ErrorName } from '@ottla/protocol'
+import { EMPTY_LEASE, forClients, type ReadLease, type ReadRequest, SKIPPED_LEASE, type WhenFull } from '@ottla/storage'
+import type { LogBatch } from './delivery-types.ts'
+import { batchesWith, endOf, logBatches } from './log-batches.ts'
+import type { AcquiredRange } from './record-acquirer.ts'
+import type { ShareCounters } from './share-counters.ts'
+import type { SharePartition, ShareRead } from './share-partition.ts'
+
+/** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
+const GRANT_DIVISOR = 4
+/** A read covers so many offsets beyond the records that the consumer takes: some may be delayed, or have no record. */
+const READ_AHEAD_OFFSETS = 1_000
+
+export interface ShareFetchRequest {
+  readonly memberId: string
+  /** The partition that comes first gets records even if they are more than its part of the bytes. */
+  readonly partitions: readonly SharePartition[]
+  readonly deadlineMs: number
+  readonly minBytes: number
+  readonly maxBytes: number
+  readonly recordsMax: number
+  readonly rangeRecordsMax: number
+  readonly isExact: boolean
+  readonly closed: AbortSignal
+}
+
+export interface ShareFetchResult {
+  readonly from: SharePartition
+  readonly error: ErrorName | null
+  readonly records: Buffer[]
+  readonly acquired: readonly AcquiredRange[]
+}
+
+export interface ShareFetchParts extends WithProbes {
+  readonly counters: Pick<ShareCounters, 'fetchedShare' | 'acquireMs'>
+  readonly replyBytes: ByteBudget
+  readonly clock: Clock
+  readonly timers: Timers
+  /** A read of the partition has failed. Rethrows what neither the disk nor damaged records have caused. */
+  readonly readError: (partition: SharePartition['partition'], error: unknown) => ErrorName
+}
+
+interface Begun extends ShareRead {
+  readonly from: SharePartition
+}
+
+interface Found extends Begun {
+  readonly lease: ReadLease
+  readonly batches: readonly LogBatch[]
+  readonly nowMs: number
+}
+
+export class ShareFetchOperation {
+  readonly #parts: ShareFetchParts
+  readonly #request: ShareFetchRequest
+  readonly #failed = new Map<SharePartition, ErrorName>()
+  #leases: ReadLease[] = []
+  /** How much of the budget this fetch holds for records that were in memory before. */
+  #countedBytes = 0
+  #isReleased = false
+  #isWoken = false
+  #wakeUp: (() => void) | null = null
+
+  constructor(parts: ShareFetchParts, request: ShareFetchRequest) {
+    this.#parts = parts
+    this.#request = request
+  }
+
+  /** The partitions that have records or an error. Empty if the connection has closed. */
+  async run(): Promise<ShareFetchResult[]> {
+    const { partitions, closed } = this.#request
+    for (const one of partitions) one.listen(this.#wake)
+    closed.addEventListener('abort', this.#wake, { once: true })
+    const beganMs = this.#parts.clock.monotonicMs()
+    try {
+      for (;;) {
+        this.#isWoken = false
+        const results = await this.#attempt()
+        const remainingMs = this.#remainingMs
+        if (results !== null || remainingMs <= 0) {
+          this.#count(results?.length ?? 0, beganMs)
+          return [...(results ?? []), ...this.#errors()]
+        }
+        await this.#park(remainingMs)
+      }
+    } finally {
+      for (const one of partitions) one.unlisten(this.#wake)
+      closed.removeEventListener('abort', this.#wake)
+    }
+  }
+
+  /** Called when the reply's bytes were sent, or when the connection has closed. */
+  readonly release = (): void => {
+    this.#isReleased = true
+    this.#drop()
+  }
+
+  get #remainingMs(): number {
+    return this.#request.closed.aborted ? 0 : this.#request.deadlineMs - this.#parts.clock.monotonicMs()
+  }
+
+  readonly #wake = (): void => {
+    this.#isWoken = true
+    // Several changes in one turn wake the fetch once.
+    if (this.#wakeUp !== null) this.#parts.timers.soon(this.#wakeUp)
+    this.#wakeUp = null
+  }
+
+  #count(partitionsWithRecords: number, beganMs: number): void {
+    const { counters, clock } = this.#parts
+    // The request only acknowledges records.
+    if (this.#request.partitions.length === 0) return
+    counters.fetchedShare.record(partitionsWithRecords / this.#request.partitions.length)
+    if (partitionsWithRecords > 0) counters.acquireMs.record(clock.monotonicMs() - beganMs)
+  }
+
+  async #park(remainingMs: number): Promise<void> {
+    const { promise, resolve } = deferred<void>()
+    const timer = this.#parts.timers.after(remainingMs, resolve)
+    this.#wakeUp = resolve
+    if (this.#isWoken) this.#wake()
+    await promise
+    this.#wakeUp = null
+    timer.cancel()
+  }
+
+  /** Null if the fetch has to wait for more. */
+  async #attempt(): Promise<ShareFetchResult[] | null> {
+    const begun: Begun[] = []
+    for (const from of this.#request.partitions) {
+      const read = from.beginRead(this.#wake)
+      if (read === null) continue
+      if (refusal(from) === null && !this.#failed.has(from)) begun.push({ ...this.#bounded(read), from })
+      else from.endRead()
+    }
+    try {
+      if (begun.length === 0) return this.#errors().length === this.#request.partitions.length ? [] : null
+      const found = await this.#readAll(begun)
+      const foundBytes = found.reduce((sum, { lease }) => sum + lease.bytes, 0)
+      if (this.#request.closed.aborted || this.#isReleased) return this.#drop()
+      if (foundBytes < this.#request.minBytes && this.#remainingMs > 0 && !this.#isFull(found)) return this.#drop()
+      const results = this.#acquire(found)
+      if (results.length > 0) return results
+      if (foundBytes > 0) await this.#nextTurn()
+      return this.#drop()
+    } finally {
+      for (const { from } of begun) from.endRead()
+    }
+  }
+
+  /** A consumer that takes one record must not cause a read of megabytes, unless it waits for that many bytes. */
+  #bounded({ offset, maxOffset }: ShareRead): ShareRead {
+    const { minBytes, recordsMax } = this.#request
+    return {
+      offset,
+      maxOffset: Math.min(maxOffset, minBytes > 1 ? Infinity : offset + recordsMax + READ_AHEAD_OFFSETS),
+    }
+  }
+
+  /** Nothing of what was read is for consumers, such as aborted records, or nothing is due. What comes after it is read next. */
+  #nextTurn(): Promise<void> {
+    this.#isWoken = true
+    return nextTurn(this.#parts.timers)
+  }
+
+  #acquire(found: readonly Found[]): ShareFetchResult[] {
+    const { memberId, recordsMax, rangeRecordsMax, isExact } = this.#request
+    const results: ShareFetchResult[] = []
+    let left = recordsMax
+    for (const { from, offset, lease, batches, nowMs } of found) {
+      if (left <= 0) break
+      const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact }
+      const acquired = from.acquire({ from: offset, batches, nowMs }, wanted)
+      if (acquired.length === 0) continue
+      left -= acquired.reduce((sum, { first, last }) => sum + last - first + 1, 0)
+      const records = batchesWith(lease.parts, acquired)
+      from.partition.traffic.outBytes += records.reduce((sum, { length }) => sum + length, 0)
+      results.push({ from, error: null, records, acquired })
+    }
+    return results
+  }
+
+  #errors(): ShareFetchResult[] {
+    return this.#request.partitions.flatMap((from) => {
+      const error = this.#failed.get(from) ?? refusal(from)
+      return error === null ? [] : { from, error, records: [], acquired: [] }
+    })
+  }
+
+  /** Whether to wait would bring no more. */
+  #isFull(found: readonly Found[]): boolean {
+    return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
+  }
+
+  get #limitBytes(): number {
+    return Math.min(this.#request.maxBytes, Math.floor(this.#parts.replyBytes.freeBytes / GRANT_DIVISOR))
+  }
+
+  async #readAll(begun: readonly Begun[]): Promise<Found[]> {
+    const isOneBatch = this.#parts.probes?.buggify('share.fetch-one-batch') === true
+    const maxBytes = isOneBatch ? 1 : Math.max(0, Math.floor(this.#limitBytes / begun.length))
+    const reading = begun.map((one, i) => this.#read(one, { maxBytes, minOneBatch: i === 0, whenFull: 'skip' }))
+    const found = (await Promise.all(reading)).filter((one) => one !== null)
+    const [first] = begun
+    if (found.length === 0 || !found.every(({ lease }) => lease.bytes === 0)) return found
+    // No memory is free. This fetch holds none now, so it may wait for it.
+    const waited = await this.#read(first!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
+    return waited === null ? [] : [waited]
+  }
+
+  async #read(
+    begun: Begun,
+    limits: { readonly maxBytes: number; readonly minOneBatch: boolean; readonly whenFull: WhenFull },
+  ): Promise<Found | null> {
+    const { from, offset } = begun
+    try {
+      const lease = await readFrom(begun, limits)
+      this.#keep(lease)
+      const { partition, reader } = from
+      const isWhole = reader === 'consumer' || lease.bytes === 0
+      const aborted = isWhole ? [] : await partition.reads.abortedTransactions(offset, endOf(lease.parts, offset))
+      // The log was compacted meanwhile. The records are read again.
+      if (aborted === null) await this.#nextTurn()
+      const nowMs = this.#parts.clock.wallMs()
+      const look = from.looking(nowMs, this.#request.recordsMax)
+      return aborted && { ...begun, lease, nowMs, batches: logBatches(lease.parts, aborted, look) }
+    } catch (error) {
+      this.#failed.set(from, this.#parts.readError(from.partition, error))
+      return null
+    }
+  }
+
+  #keep(lease: ReadLease): void {
+    this.#leases.push(lease)
+    if (lease.isCounted) return
+    this.#countedBytes += lease.bytes
+    this.#parts.replyBytes.add(lease.bytes)
+  }
+
+  #drop(): null {
+    for (const lease of this.#leases) lease.release()
+    this.#leases = []
+    if (this.#countedBytes > 0) this.#parts.replyBytes.remove(this.#countedBytes)
+    this.#countedBytes = 0
+    return null
+  }
+}
+
+async function readFrom({ from, offset, maxOffset }: Begun, limits: Omit<ReadRequest, 'offset' | 'maxOffset'>) {
+  const { partition, reader } = from
+  // Retention may have moved the start while an earlier read took its time.
+  const start = (): number => Math.max(offset, partition.logStartOffset)
+  const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
+  // Where compaction has removed all that could be acquired, the delayed records behind it show that it is gone.
+  const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
+  return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
+}
+
+/** Why no records of the partition can be acquired here; null if they can. */
+function refusal({ error, partition }: SharePartition): ErrorName | null {
+  // Another leader may deliver the same records.
+  return error ?? (partition.leaderRole?.mayHaveNewLeader === true ? 'NOT_LEADER_OR_FOLLOWER' : null)
+}

@@ -1,0 +1,448 @@
+/**
+ * A partition of a topic as one share group sees it, on the leader of the partition. Loads and stores the state of its records
+ * (in-flight-records.ts has the rules), ends locks, and tells the fetches that wait.
+ *
+ * There is one write at a time. Acknowledgements that come meanwhile go into the next one. Their answers wait for it.
+ *
+ * It ends when this broker does not lead the partition any more, when the log has failed, or when a write was refused because the state
+ * belongs to another leader or was initialized again. The next fetch then makes a new one, which loads the state again. Records that
+ * consumers have are available again there.
+ */
+import { deferred } from '@ottla/base'
+import type { Timer, Timers } from '@ottla/base/time'
+import type { ErrorName } from '@ottla/protocol'
+import type { PartitionListener } from '../partition/leader/partition-requests.ts'
+import type { Partition } from '../partition/partition.ts'
+import type { Reader } from '../partition/partition-reads.ts'
+import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
+import { BoundReports } from './bound-reports.ts'
+import { clientError, errorOf, FINAL_ERRORS } from './coordinator-errors.ts'
+import { DeadLetterWrites } from './dead-letter-writes.ts'
+import type { DeadLetters } from './dead-letters.ts'
+import type { BatchesRead, RecordCounts } from './delivery-types.ts'
+import { encodeDueIndex } from './due-index.ts'
+import type { DueTimes, Look } from './due-times.ts'
+import { FetchTurns } from './fetch-turns.ts'
+import type { InFlightRecords } from './in-flight-records.ts'
+import type { AcquiredRange, Acquisition } from './record-acquirer.ts'
+import type { ShareCounters } from './share-counters.ts'
+import type { SharePartitionId } from './share-persister.ts'
+import { readStoredState, type StoredStateOptions } from './stored-state.ts'
+
+export interface SharePartitionOptions extends StoredStateOptions {
+  /** `share.delivery.delay.ms` of the topic. */
+  readonly delayMs: () => number
+  readonly dueTimes: DueTimes
+  readonly counters: ShareCounters
+  readonly deadLetters: Pick<DeadLetters, 'write'>
+  readonly timers: Timers
+  /** Settles when the share partition before this one has ended its last write. */
+  readonly after: Promise<unknown>
+  /** Called once. From now on every request gets the error. */
+  readonly onEnded: (ended: SharePartition) => void
+}
+
+/** Where a fetch reads the log. */
+export interface ShareRead {
+  readonly offset: number
+  /** From here on nothing is due yet. */
+  readonly maxOffset: number
+}
+
+/** Delayed records are due by the wall clock. If somebody sets it, that is noticed after this time. */
+const CLOCK_CHECK_MS = 60_000
+/** A changed index of delayed records is stored after this time, or after 1 ms for each 20 bytes of the last one if that is longer. */
+const INDEX_INTERVAL_MS = 1_000
+const INDEX_BYTES_PER_MS = 20
+const WRITE_RETRY_MS = 1_000
+
+export class SharePartition implements PartitionListener {
+  readonly id: SharePartitionId
+  readonly partition: Partition
+  /** Resolves when the state is loaded and its start offset is stored, or with `error` set. */
+  readonly loaded: Promise<void>
+  readonly #options: SharePartitionOptions
+  /** Null until the state is loaded. */
+  #records: InFlightRecords | null = null
+  #stateEpoch = -1
+  #leaderEpoch: number
+  #error: ErrorName | null = null
+  /** The write under way, or the last one. */
+  lastWrite: Promise<unknown> = Promise.resolve()
+  #isWriting = false
+  #isWriteAsked = false
+  #isLeaving = false
+  /** When a failed write is retried, in monotonic ms, unless another change causes a write before. */
+  #retryMs = Infinity
+  #isBeingCompared = false
+  /** Acknowledgements that the next write answers. */
+  #answers: ((error: ErrorName | null) => void)[] = []
+  #readSinceMs = 0
+  /** When the read before ended; null before the first one. */
+  #readEndMs: number | null = null
+  #expiry: { readonly atMs: number; readonly timer: Timer } | null = null
+  /** By which the times of delayed records were found. */
+  #delayMs: number
+  /** The index of delayed records that was written last, and the monotonic time from which the next one may be. */
+  #savedIndex = { version: -1, nextMs: 0 }
+  readonly #turns: FetchTurns
+  readonly #letters: DeadLetterWrites
+  readonly #bounds: BoundReports
+
+  constructor(options: SharePartitionOptions) {
+    this.id = options.id
+    this.partition = options.partition
+    this.#options = options
+    this.#leaderEpoch = options.partition.leaderEpoch
+    this.#delayMs = options.delayMs()
+    this.#turns = new FetchTurns({ hasRecords: () => this.#hasRecords })
+    this.#bounds = new BoundReports({ ...options, logger: options.logger.child(this.#logFields) })
+    this.#letters = new DeadLetterWrites({
+      ...options,
+      source: this,
+      pending: () => this.#records?.deadRanges(options.settings()) ?? [],
+      onEnded: (stored) => {
+        this.#records!.archive(stored)
+        this.#changed()
+        this.#turns.more()
+        if (this.#isLeaving) this.leave()
+      },
+    })
+    this.partition.waiters.add(this)
+    this.loaded = this.#load()
+  }
+
+  /** The error that every request gets, once the share partition has ended. */
+  get error(): ErrorName | null {
+    return this.#error
+  }
+
+  get counts(): RecordCounts {
+    return this.#records?.counts ?? { locked: 0, waiting: 0, delayed: 0 }
+  }
+
+  /** Records that were rejected, reached the delivery limit, or were deleted unfinished, since the state was loaded. */
+  get givenUpCount(): number {
+    return this.#records?.archivedCount ?? 0
+  }
+
+  /** How many spans of neighbouring records are in flight. */
+  get spansInFlight(): number {
+    return this.#records?.spansInFlight ?? 0
+  }
+
+  get reader(): Reader {
+    return this.#options.settings().isReadCommitted ? 'committed consumer' : 'consumer'
+  }
+
+  async #load(): Promise<void> {
+    const { clock, counters, probes } = this.#options
+    const beganMs = clock.monotonicMs()
+    await this.#options.after
+    // Otherwise the state would be fitted to a log that lacks the records of the object store.
+    if (this.partition.logStart.isUnknown || this.partition.isEndUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
+    probes?.reach('share.load-begun')
+    const read = await readStoredState(this.#options, { leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs }).catch(
+      errorOf,
+    )
+    if (this.#error !== null) return
+    if (typeof read === 'string') return this.#end(clientError(read))
+    const { records: loaded, stateEpoch } = read
+    this.#stateEpoch = stateEpoch
+    // A leader that takes over would find another start, and the records in between would be lost.
+    const error = loaded.isUnsaved ? await this.#write(loaded) : null
+    if (this.#error !== null) return
+    if (error !== null) return this.#end(clientError(error))
+    this.#records = loaded
+    probes?.reach('share.state-loaded')
+    counters.loadMs.record(clock.monotonicMs() - beganMs)
+    if (this.#isLeaving) return this.close()
+    this.wake()
+    this.#changed()
+  }
+
+  /** Called by the partition when there are more records, or when another broker leads. */
+  wake(): void {
+    this.changed()
+    this.#turns.more()
+  }
+
+  changed(): void {
+    const { isLeader, isOffline, leaderEpoch, logStart, logStartOffset } = this.partition
+    // With an epoch in between, another broker may have led and delivered the same records.
+    const hasLedSince = isLeader && leaderEpoch <= this.#leaderEpoch + 1
+    if (!hasLedSince || isOffline || logStart.isUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
+    this.#leaderEpoch = leaderEpoch
+    if (this.#records === null || logStartOffset <= this.#records.startOffset) return
+    const { probes, settings, counters, logger } = this.#options
+    probes?.reach('share.log-start-passed')
+    const records = this.#records.logStartsAt(logStartOffset, settings())
+    counters.deletedUnfinished += records
+    if (records > 0) {
+      probes?.reach('share.deletion-reported')
+      logger.warn(
+        'Records were deleted before a share group finished them. Unless DeleteRecords was meant to, raise retention.ms and retention.bytes of the topic above its longest delay and backlog',
+        { ...this.#logFields, records, logStartOffset },
+      )
+    }
+    this.#changed()
+  }
+
+  get #logFields() {
+    return { group: this.id.groupId, topic: this.partition.topicName, partition: this.partition.index }
+  }
+
+  /** Calls `wake` when it is the fetch's turn to look again. */
+  listen(wake: () => void): void {
+    // Stores what an earlier write could not.
+    this.#changed()
+    this.#turns.add(wake)
+  }
+
+  unlisten(wake: () => void): void {
+    this.#turns.remove(wake)
+  }
+
+  /**
+   * Where there may be records that a consumer can acquire now; null if there are none, or another fetch reads the log. The caller reads
+   * the log from there, looks through it, calls `acquire`, and then `endRead` in any case.
+   */
+  beginRead(wake: () => void): ShareRead | null {
+    this.#expire()
+    if (!this.#turns.begin(wake)) return null
+    this.#readSinceMs = this.#options.clock.monotonicMs()
+    const nowMs = this.#options.clock.wallMs()
+    const logEnd = this.partition.reads.readableEnd(this.reader)
+    const offset = this.#records!.takeTurn(nowMs, { rules: this.#options.settings(), logEnd })
+    return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
+  }
+
+  /** Finds what is due, at this wall time, of the batches that were read for a consumer. */
+  looking(nowMs: number, recordsMax: number): Look {
+    return this.#options.dueTimes.looking({ nowMs, delayMs: this.#delayMs }, recordsMax)
+  }
+
+  endRead(): void {
+    const { counters, clock } = this.#options
+    const nowMs = clock.monotonicMs()
+    counters.readMs.record(nowMs - this.#readSinceMs)
+    if (this.#readEndMs !== null && nowMs > this.#readEndMs) {
+      counters.readShare.record((nowMs - this.#readSinceMs) / (nowMs - this.#readEndMs))
+    }
+    this.#readEndMs = nowMs
+    this.#turns.end()
+  }
+
+  /** Whether a consumer can acquire records now. */
+  get #hasRecords(): boolean {
+    const records = this.#records
+    if (this.#error !== null || records === null) return false
+    const nowMs = this.#options.clock.wallMs()
+    const rules = this.#options.settings()
+    return (
+      records.mayAcquire(rules, nowMs) &&
+      records.nextOffset(nowMs, rules) < this.partition.reads.readableEnd(this.reader)
+    )
+  }
+
+  acquire(read: BatchesRead, wanted: Omit<Acquisition, 'lockEndMs'>): readonly AcquiredRange[] {
+    // Deleted records must not pass for a gap that compaction has left.
+    this.changed()
+    if (this.#error !== null) return []
+    const settings = this.#options.settings()
+    const lockEndMs = this.#options.clock.monotonicMs() + settings.lockMs
+    const acquired = this.#records!.acquire(read, { ...wanted, lockEndMs }, settings)
+    for (const { first, last } of acquired) this.#options.counters.rangeRecords.record(last - first + 1)
+    if (acquired.length > 0) this.#options.probes?.reach('share.records-acquired')
+    this.#changed()
+    return acquired
+  }
+
+  /** Resolves when the acknowledgements are stored. If there is an error, the consumer still has the records. */
+  acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<ErrorName | null> | ErrorName | null {
+    if (this.#error !== null) return this.#error
+    if (this.#records === null) return 'INVALID_RECORD_STATE'
+    const rules = this.#options.settings()
+    const isRenewal = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(ACK_TYPES.renew))
+    if (isRenewal && !rules.mayRenew) return 'INVALID_RECORD_STATE'
+    const lockEndMs = this.#options.clock.monotonicMs() + rules.lockMs
+    const result = this.#records.acknowledge(memberId, batches, { lockEndMs, rules })
+    if (result !== 'done' && result !== 'to be stored') {
+      this.#options.probes?.reach('share.ack-rejected')
+      return result
+    }
+    if (isRenewal) this.#options.probes?.reach('share.lock-renewed')
+    for (const batch of batches) this.#options.counters.count(batch)
+    if (batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(ACK_TYPES.unprocessed))) {
+      this.#options.probes?.reach('share.records-returned')
+      this.#turns.more()
+    }
+    if (result === 'done') return null
+    const { promise, resolve } = deferred<ErrorName | null>()
+    this.#answers.push(resolve)
+    this.#changed()
+    return promise
+  }
+
+  /** The consumer has left: others get its records at once. */
+  release(memberId: string): void {
+    this.#records?.release(memberId, this.#options.settings())
+    this.#changed()
+    this.#turns.more()
+  }
+
+  /**
+   * For a consumer that comes. While the group had no members, an operator may have set its offsets, or deleted it. If the connection of a
+   * former member is still open, as that of a host without power, this has not ended, and would not know.
+   */
+  async compareWithStored(): Promise<void> {
+    if (this.#records === null || this.#isBeingCompared) return
+    this.#isBeingCompared = true
+    const stored = await this.#options.persister.summary(this.id).catch(errorOf)
+    this.#isBeingCompared = false
+    if (typeof stored === 'string') return
+    if (stored.stateEpoch !== this.#stateEpoch || stored.startOffset < 0) this.#end('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  /** No consumer of the group is here any more: ends when all is stored, unless `stay` is called before. */
+  leave(): void {
+    this.#isLeaving = true
+    if (this.#isWriting || this.#letters.isWriting) return
+    if (this.#isUnsaved) this.#changed()
+    else this.close()
+  }
+
+  stay(): void {
+    this.#isLeaving = false
+  }
+
+  close(): void {
+    this.#end('NOT_LEADER_OR_FOLLOWER')
+  }
+
+  #changed(): void {
+    if (this.#error !== null) return
+    this.#letters.check()
+    if (this.#records !== null) this.#bounds.check(this.#records, this.#options.settings())
+    if (!this.#isWriteAsked && !this.#isWriting && this.#isUnsaved) this.#storeSoon()
+    this.#setExpiry()
+  }
+
+  #storeSoon(): void {
+    this.#isWriteAsked = true
+    // All acknowledgements of this turn go into one write.
+    this.#options.timers.soon(() => {
+      this.#isWriteAsked = false
+      if (this.#error === null) void this.#store(this.#records!)
+    })
+  }
+
+  get #isUnsaved(): boolean {
+    return this.#records?.isUnsaved === true || this.#indexWriteMs <= this.#options.clock.monotonicMs()
+  }
+
+  /** When the index of delayed records has to be stored, in monotonic ms. Infinity if it has not changed. */
+  get #indexWriteMs(): number {
+    const version = this.#records?.indexVersion ?? null
+    if (version === null || version === this.#savedIndex.version) return Infinity
+    return this.#isLeaving ? 0 : this.#savedIndex.nextMs
+  }
+
+  /** Null unless it is time to store it. If the write fails, the previous index stays until the next change: it is still true. */
+  #takeIndex(records: InFlightRecords): Buffer | null {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#indexWriteMs > nowMs) return null
+    const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs })
+    const nextMs = nowMs + Math.max(INDEX_INTERVAL_MS, bytes.length / INDEX_BYTES_PER_MS)
+    this.#savedIndex = { version: records.indexVersion!, nextMs }
+    return bytes
+  }
+
+  async #store(records: InFlightRecords): Promise<void> {
+    const answers = this.#answers
+    this.#answers = []
+    const error = await this.#write(records)
+    for (const answer of answers) answer(error && clientError(error))
+    if (error !== null && FINAL_ERRORS.has(error)) return this.#end(clientError(error))
+    if (error === null || this.#answers.length > 0) this.#changed()
+    else this.#retryMs = this.#options.clock.monotonicMs() + WRITE_RETRY_MS
+    const isDone = error !== null || (!this.#isUnsaved && !this.#letters.isWriting)
+    if (this.#isLeaving && isDone && this.#answers.length === 0) return this.close()
+    this.#setExpiry()
+    this.#turns.more()
+  }
+
+  async #write(records: InFlightRecords): Promise<ErrorName | null> {
+    const { persister, clock, settings, probes } = this.#options
+    probes?.reach('share.write-begun')
+    this.#isWriting = true
+    this.#retryMs = Infinity
+    const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
+    const changes = { ...epochs, ...records.beginWrite(), dueIndex: this.#takeIndex(records) }
+    const write = persister.write(this.id, changes).then(() => null, errorOf)
+    this.lastWrite = write
+    const error = await write
+    probes?.reach(error === null ? 'share.write-stored' : 'share.write-failed')
+    this.#isWriting = false
+    records.endWrite(error === null, clock.monotonicMs(), settings())
+    return error
+  }
+
+  /** One timer, for the earliest time at which a lock may end, a record may be due, or something has to be stored. */
+  #setExpiry(): void {
+    const atMs = this.#error === null ? this.#nextChangeMs : Infinity
+    if (this.#expiry !== null && this.#expiry.atMs <= atMs) return
+    this.#expiry?.timer.cancel()
+    this.#expiry = null
+    if (atMs === Infinity) return
+    const timer = this.#options.timers.after(atMs - this.#options.clock.monotonicMs(), () => {
+      this.#expiry = null
+      this.#retryMs = Infinity
+      this.#expire()
+      this.#changed()
+      this.#turns.more()
+    })
+    this.#expiry = { atMs, timer }
+  }
+
+  get #nextChangeMs(): number {
+    const records = this.#records
+    if (records === null) return Infinity
+    const { clock } = this.#options
+    const wallMs = clock.wallMs()
+    const dueInMs = records.nextDueMs(wallMs) - wallMs
+    return Math.min(
+      records.expiryMs,
+      this.#retryMs,
+      // The end of a write sets the timer again.
+      this.#isWriting || this.#isWriteAsked ? Infinity : this.#indexWriteMs,
+      dueInMs === Infinity ? Infinity : clock.monotonicMs() + Math.min(dueInMs, CLOCK_CHECK_MS),
+    )
+  }
+
+  #expire(): void {
+    const delayMs = this.#options.delayMs()
+    if (delayMs !== this.#delayMs) {
+      this.#delayMs = delayMs
+      this.#records?.forgetDueTimes()
+    }
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#records === null || this.#records.expiryMs > nowMs) return
+    const expired = this.#records.expire(nowMs, this.#options.settings())
+    if (expired > 0) this.#options.probes?.reach('share.lock-expired')
+    this.#options.counters.lockTimeouts += expired
+    this.#changed()
+  }
+
+  #end(error: ErrorName): void {
+    if (this.#error !== null) return
+    this.#error = error
+    this.partition.waiters.remove(this)
+    this.#letters.stop()
+    this.#expiry?.timer.cancel()
+    for (const answer of this.#answers) answer(error)
+    this.#answers = []
+    this.#options.onEnded(this)
+    this.#turns.endAll()
+  }
+}

@@ -1,0 +1,103 @@
+/** The share partitions of this broker, by group. Each is made by the first fetch that names it, and goes with its last consumer. */
+import { getOrInsert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { Partition } from '../partition/partition.ts'
+import type { DeadLetters } from './dead-letters.ts'
+import { DueTimes } from './due-times.ts'
+import type { ShareCounters } from './share-counters.ts'
+import { SharePartition } from './share-partition.ts'
+import type { SharePersister } from './share-persister.ts'
+import type { ShareSettings } from './share-settings.ts'
+
+export interface SharePartitionsOptions extends WithProbes {
+  readonly persister: SharePersister
+  readonly settings: (groupId: string) => ShareSettings
+  readonly newestImage: () => Promise<unknown>
+  /** `share.delivery.delay.ms` */
+  readonly delayMs: (topicId: string) => number
+  readonly deadLetters: Pick<DeadLetters, 'write'>
+  readonly counters: ShareCounters
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+}
+
+export class SharePartitions {
+  readonly #options: SharePartitionsOptions
+  readonly #dueTimes = new DueTimes()
+  readonly #groups = new Map<string, Map<string, SharePartition>>()
+  /** The last writes of share partitions that have ended. */
+  readonly #lastWrites = new Map<string, Promise<unknown>>()
+
+  constructor(options: SharePartitionsOptions) {
+    this.#options = options
+  }
+
+  find(groupId: string, topicId: string, partition: number): SharePartition | undefined {
+    return this.#groups.get(groupId)?.get(`${topicId}:${partition}`)
+  }
+
+  /** This broker leads the partition. */
+  open(groupId: string, partition: Partition): SharePartition {
+    const { topicId, index } = partition
+    const known = this.find(groupId, topicId, index)
+    if (known?.partition === partition) {
+      known.stay()
+      return known
+    }
+    known?.close()
+    const key = `${topicId}:${index}`
+    const { persister, settings, delayMs, deadLetters, counters, clock, timers, logger, probes } = this.#options
+    const opened = new SharePartition({
+      id: { groupId, topicId, partition: index },
+      partition,
+      persister,
+      settings: () => settings(groupId),
+      newestImage: this.#options.newestImage,
+      delayMs: () => delayMs(topicId),
+      dueTimes: this.#dueTimes,
+      counters,
+      deadLetters,
+      clock,
+      timers,
+      logger,
+      probes,
+      after: this.#lastWrites.get(`${groupId} ${key}`) ?? Promise.resolve(),
+      onEnded: (ended) => this.#ended(ended, key),
+    })
+    getOrInsert(this.#groups, groupId, () => new Map()).set(key, opened)
+    return opened
+  }
+
+  #ended({ id: { groupId }, lastWrite }: SharePartition, key: string): void {
+    const group = this.#groups.get(groupId)
+    group?.delete(key)
+    if (group?.size === 0) this.#groups.delete(groupId)
+    const name = `${groupId} ${key}`
+    this.#lastWrites.set(name, lastWrite)
+    void lastWrite.then(() => {
+      if (this.#lastWrites.get(name) === lastWrite) this.#lastWrites.delete(name)
+    })
+  }
+
+  *all(): Generator<SharePartition> {
+    for (const group of this.#groups.values()) yield* group.values()
+  }
+
+  /** The consumer has left this broker. */
+  release(groupId: string, memberId: string): void {
+    for (const one of this.of(groupId)) one.release(memberId)
+  }
+
+  /** No consumer of the group is left on this broker. */
+  leave(groupId: string): void {
+    for (const one of this.of(groupId)) one.leave()
+  }
+
+  /** Of one group. */
+  of(groupId: string): readonly SharePartition[] {
+    return [...(this.#groups.get(groupId)?.values() ?? [])]
+  }
+}

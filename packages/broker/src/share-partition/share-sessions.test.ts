@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { SessionRoom } from '../quotas/session-capacity.ts'
+import { partitionsInTurn, ShareSessions } from './share-sessions.ts'
+
+test('the sessions of share consumers have a bounded number of partitions', () => {
+  const ended: string[] = []
+  const room = new SessionRoom(() => 0)
+  const onEnded = ({ memberId }: { readonly memberId: string }): unknown => ended.push(memberId)
+  const sessions = new ShareSessions({ sessionsMax: () => 100, room, onEnded })
+  const { signal: closed } = new AbortController()
+  const fetch = (memberId: string, epoch: number, [from, count]: readonly [from: number, count: number]) => {
+    const added = Array.from({ length: count }, (_, i) => ({ topicId: 't', partition: from + i }))
+    const found = sessions.fetch({ groupId: 'g', memberId, epoch, added, forgotten: [], closed })
+    return typeof found === 'string' ? found : found.partitions.size
+  }
+  assert.equal(fetch('a', 0, [0, 4_001]), 'SHARE_SESSION_LIMIT_REACHED')
+  assert.equal(fetch('a', 0, [0, 3_999]), 3_999)
+  assert.equal(fetch('a', 1, [3_998, 2]), 4_000)
+  assert.equal(fetch('a', 2, [4_000, 1]), 'SHARE_SESSION_NOT_FOUND')
+  assert.deepEqual(ended, ['a'])
+  const begun = Array.from({ length: 26 }, (_, i) => fetch(`${i}`, 0, [0, 4_000]))
+  assert.deepEqual(begun, [...Array<number>(25).fill(4_000), 'SHARE_SESSION_LIMIT_REACHED'])
+  assert.equal(fetch('0', 0, [0, 4_000]), 4_000, 'It takes the place of the earlier one')
+})
+
+test('another partition comes first in each fetch, also if each is followed by an acknowledgement', () => {
+  const sessions = new ShareSessions({ sessionsMax: () => 1, room: new SessionRoom(() => 0), onEnded: () => undefined })
+  const added = [0, 1].map((partition) => ({ topicId: 't', partition }))
+  const { signal: closed } = new AbortController()
+  const first: number[] = []
+  for (let epoch = 0; epoch < 8; epoch += 2) {
+    const asked = { groupId: 'g', memberId: 'a', epoch, added, forgotten: [], closed }
+    const session = sessions.fetch(asked)
+    assert.ok(typeof session !== 'string')
+    first.push(partitionsInTurn(session)[0]!.partition)
+    sessions.acknowledge({ ...asked, epoch: epoch + 1 })
+  }
+  assert.deepEqual(first, [0, 1, 0, 1])
+})

@@ -1,0 +1,153 @@
+/**
+ * The sessions of share consumers at this broker (KIP-932): which partitions a consumer fetches, so that a request names only what has
+ * changed. A session belongs to the connection on which it began, and ends with it. Then others get the records of the consumer.
+ *
+ * This file holds the sessions and their epochs. It knows no records.
+ */
+import type { ErrorName } from '@ottla/protocol'
+import type { SessionRoom } from '../quotas/session-capacity.ts'
+
+const INT32_MAX = 0x7fff_ffff
+/** A request with this epoch begins a session, in place of the one that the consumer has. */
+const INITIAL_EPOCH = 0
+/** A request with this epoch ends the session. */
+export const FINAL_EPOCH = -1
+
+export interface TopicPartitionId {
+  readonly topicId: string
+  readonly partition: number
+}
+
+export interface ShareSession {
+  readonly groupId: string
+  readonly memberId: string
+  /** In the order in which the consumer has named them, by their text. */
+  readonly partitions: Map<string, TopicPartitionId>
+  /** That of the next request. */
+  epoch: number
+  /** How many fetches had their partitions in turn. */
+  turns: number
+  /** The session does not end with its connection any more. */
+  readonly unlisten: () => void
+}
+
+export interface ShareSessionRequest {
+  readonly groupId: string
+  readonly memberId: string
+  readonly epoch: number
+  readonly added: readonly TopicPartitionId[]
+  readonly forgotten: readonly TopicPartitionId[]
+  /** Aborts when the consumer's connection closes. */
+  readonly closed: AbortSignal
+}
+
+export interface ShareSessionsOptions {
+  /** `group.share.max.share.sessions` */
+  readonly sessionsMax: () => number
+  readonly room: SessionRoom
+  /** The consumer has left, and others may get its records. `isLast`: no other consumer of the group is here. */
+  readonly onEnded: (session: ShareSession, isLast: boolean) => void
+}
+
+export class ShareSessions {
+  readonly #options: ShareSessionsOptions
+  readonly #groups = new Map<string, Map<string, ShareSession>>()
+  /** Called when a session ends, one for each. The consumer that waits longest is the first. */
+  readonly #waiting = new Set<() => void>()
+  #count = 0
+
+  constructor(options: ShareSessionsOptions) {
+    this.#options = options
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
+  /** For ShareFetch. With the final epoch the session is still there: the caller ends it after the acknowledgements. */
+  fetch(request: ShareSessionRequest): ShareSession | ErrorName {
+    if (request.epoch === INITIAL_EPOCH) return this.#begin(request)
+    const session = this.acknowledge(request)
+    if (typeof session === 'string' || request.epoch === FINAL_EPOCH) return session
+    const { room } = this.#options
+    const before = session.partitions.size
+    for (const id of request.added) session.partitions.set(textOf(id), id)
+    for (const id of request.forgotten) session.partitions.delete(textOf(id))
+    room.change(session.partitions.size - before)
+    if (!room.isTooLarge(session.partitions.size) && !room.isFull()) return session
+    this.end(session)
+    return 'SHARE_SESSION_NOT_FOUND'
+  }
+
+  /** For ShareAcknowledge, which begins no session and changes no partitions. */
+  acknowledge({
+    groupId,
+    memberId,
+    epoch,
+  }: Pick<ShareSessionRequest, 'groupId' | 'memberId' | 'epoch'>): ShareSession | ErrorName {
+    if (epoch === INITIAL_EPOCH) return 'INVALID_SHARE_SESSION_EPOCH'
+    const session = this.#groups.get(groupId)?.get(memberId)
+    if (session === undefined) return 'SHARE_SESSION_NOT_FOUND'
+    if (epoch === FINAL_EPOCH) return session
+    if (session.epoch !== epoch) return 'INVALID_SHARE_SESSION_EPOCH'
+    session.epoch = epoch === INT32_MAX ? 1 : epoch + 1
+    return session
+  }
+
+  /** The consumer keeps the records that it got in an earlier session. */
+  #begin({ groupId, memberId, added, closed }: ShareSessionRequest): ShareSession | ErrorName {
+    const earlier = this.#groups.get(groupId)?.get(memberId)
+    if (earlier === undefined && this.#count >= this.#options.sessionsMax()) return 'SHARE_SESSION_LIMIT_REACHED'
+    const partitions = new Map(added.map((id) => [textOf(id), id]))
+    const { room } = this.#options
+    const more = partitions.size - (earlier?.partitions.size ?? 0)
+    if (room.isTooLarge(partitions.size) || room.isFull(more)) return 'SHARE_SESSION_LIMIT_REACHED'
+    room.change(more)
+    earlier?.unlisten()
+    const end = (): void => this.end(session)
+    const unlisten = (): void => closed.removeEventListener('abort', end)
+    const session: ShareSession = { groupId, memberId, partitions, epoch: INITIAL_EPOCH + 1, turns: 0, unlisten }
+    const group = this.#groups.get(groupId) ?? new Map<string, ShareSession>()
+    this.#groups.set(groupId, group.set(memberId, session))
+    if (earlier === undefined) this.#count++
+    closed.addEventListener('abort', end, { once: true })
+    if (closed.aborted) end()
+    return session
+  }
+
+  /** Does nothing if the session has ended, or the consumer has another one. */
+  end(session: ShareSession): void {
+    const { groupId, memberId } = session
+    const group = this.#groups.get(groupId)
+    if (group?.get(memberId) !== session) return
+    session.unlisten()
+    group.delete(memberId)
+    this.#options.room.change(-session.partitions.size)
+    this.#count--
+    if (group.size === 0) this.#groups.delete(groupId)
+    this.#options.onEnded(session, group.size === 0)
+    const [next] = this.#waiting
+    if (next !== undefined) this.#waiting.delete(next)
+    next?.()
+  }
+
+  /** For a consumer that got SHARE_SESSION_LIMIT_REACHED. Returns what ends its wait. */
+  waitForPlace(onFree: () => void): () => void {
+    this.#waiting.add(onFree)
+    return () => void this.#waiting.delete(onFree)
+  }
+}
+
+/**
+ * The partitions for a fetch. Another one comes first each time, because the first may have all the records that the consumer takes. The epoch
+ * does not tell whose turn it is: it also rises with each acknowledgement, and so might always be even.
+ */
+export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
+  const ids = [...session.partitions.values()]
+  const first = session.turns++ % Math.max(1, ids.length)
+  return [...ids.slice(first), ...ids.slice(0, first)]
+}
+
+function textOf({ topicId, partition }: TopicPartitionId): string {
+  return `${topicId}:${partition}`
+}

@@ -1,0 +1,46 @@
+/** Reads the settings of a share group that the leaders of its partitions need: its own, otherwise those of the broker. */
+
+import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
+import { groupValue } from '../config/resource-config.ts'
+import { GROUP_RESOURCE_KEYS } from '../config/tables.ts'
+import type { BrokerConfig } from '../config.ts'
+import type { DeliveryRules } from './delivery-types.ts'
+
+export interface ShareSettings extends DeliveryRules {
+  /** How long a consumer has a record before others get it, in ms. */
+  readonly lockMs: number
+  /** Whether a consumer may keep a record for longer. */
+  readonly mayRenew: boolean
+  /** Whether records of aborted transactions are left out. */
+  readonly isReadCommitted: boolean
+  /** The topic that gets the records that are given up; empty if there is none. */
+  readonly deadLetterTopic: string
+  /** Whether dead letters have the keys, values and headers of their records. */
+  readonly copiesDeadLetters: boolean
+  /** Where a group begins: `latest`, `earliest`, or with the records of the last so many ms. */
+  readonly offsetReset: 'latest' | 'earliest' | number
+}
+
+export function shareSettings(image: MetadataImage, config: BrokerConfig, groupId: string): ShareSettings {
+  const { values } = dynamicConfig(image, 'group', groupId)
+  const text = (name: string): string => groupValue(GROUP_RESOURCE_KEYS.get(name)!, values, config)
+  return {
+    deliveriesMax: Number(text('share.delivery.count.limit')),
+    recordsInFlightMax: Number(text('share.partition.max.record.locks')),
+    mayRenew: text('share.renew.acknowledge.enable') === 'true',
+    lockMs: Number(text('share.record.lock.duration.ms')),
+    isReadCommitted: text('share.isolation.level') === 'read_committed',
+    deadLetterTopic: text('errors.deadletterqueue.topic.name'),
+    hasDeadLetters: text('errors.deadletterqueue.topic.name') !== '',
+    copiesDeadLetters: text('errors.deadletterqueue.copy.record.enable') === 'true',
+    offsetReset: offsetReset(text('share.auto.offset.reset')),
+  }
+}
+
+const DURATION = /^by_duration:P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$/i
+
+function offsetReset(text: string): ShareSettings['offsetReset'] {
+  if (text === 'latest' || text === 'earliest') return text
+  const [, days = 0, hours = 0, minutes = 0, seconds = 0] = DURATION.exec(text)!
+  return (((Number(days) * 24 + Number(hours)) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1000
+}

@@ -1,0 +1,65 @@
+/** Reads the stored state of a share partition for a leader, and checks it against that leader's log. */
+import type { Logger } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Clock } from '@ottla/base/time'
+import type { Partition } from '../partition/partition.ts'
+import { decodeDueIndex } from './due-index.ts'
+import { InFlightRecords } from './in-flight-records.ts'
+import { initialOffset } from './initial-offset.ts'
+import type { SharePartitionId, SharePersister } from './share-persister.ts'
+import type { ShareSettings } from './share-settings.ts'
+
+export interface StoredStateOptions extends WithProbes {
+  readonly id: SharePartitionId
+  readonly partition: Partition
+  readonly persister: SharePersister
+  readonly settings: () => ShareSettings
+  /** Resolves when this broker has applied the metadata that was committed before the call, or after a timeout. */
+  readonly newestImage: () => Promise<unknown>
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** `delayMs` is `share.delivery.delay.ms` of the topic. Rejects with ProtocolError. */
+export async function readStoredState(
+  { id, partition, persister, settings, newestImage, clock, logger, probes }: StoredStateOptions,
+  { leaderEpoch, delayMs }: { readonly leaderEpoch: number; readonly delayMs: number },
+): Promise<{ readonly stateEpoch: number; readonly records: InFlightRecords }> {
+  const stored = await persister.read(id, leaderEpoch)
+  const { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex } = stored
+  probes?.reach('share.state-read')
+  if (startOffset < 0) {
+    const latest = partition.highWatermark
+    // The start offset is chosen once, and the group's settings may have been written a moment ago through another broker.
+    await newestImage()
+    const rules = settings()
+    const found = await initialOffset(partition, rules, { clock, latest })
+    if (rules.offsetReset === 'earliest' && found > 0) {
+      probes?.reach('share.deletion-reported')
+      logger.warn(
+        'Records were deleted before a share group first read the partition. If they were meant for the group, raise retention.ms and retention.bytes of the topic; otherwise there is nothing to do',
+        { group: id.groupId, topic: partition.topicName, partition: partition.index, logStartOffset: found },
+      )
+    }
+    return { stateEpoch, records: new InFlightRecords({ startOffset: found, batches }, { isStored: false }) }
+  }
+  const end = commonEnd(partition, writerEpoch)
+  if (Math.max(startOffset, finished?.end ?? 0) <= end && batches.every(({ lastOffset }) => lastOffset < end)) {
+    const index = dueIndex ? decodeDueIndex(dueIndex) : null
+    const isValid = index?.delayMs === delayMs && index.endOffset <= commonEnd(partition, index.leaderEpoch)
+    if (isValid) probes?.reach('share.index-loaded')
+    return { stateEpoch, records: new InFlightRecords(stored, { index: isValid ? index : null }) }
+  }
+  // An unclean election has lost records. Others have their offsets, or will get them, and no consumer has seen those.
+  // One write cannot restore a packed set of finished records, so those are delivered again.
+  const left = batches.filter(({ firstOffset }) => firstOffset < end)
+  const cut = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
+  const start = Math.min(startOffset, end)
+  await persister.initialize(id, { stateEpoch, startOffset: start })
+  return { stateEpoch, records: new InFlightRecords({ startOffset: start, batches: cut }, { isStored: false }) }
+}
+
+/** Up to where this log is the one that the leader of this epoch had. */
+function commonEnd({ log, logEndOffset }: Partition, leaderEpoch: number): number {
+  return log.leaderEpochs.endOffsetFor(leaderEpoch, logEndOffset)?.endOffset ?? logEndOffset
+}

@@ -1,0 +1,86 @@
+/** For tests of admin handlers: a call goes through the codecs of its version on the way in and on the way out. */
+import assert from 'node:assert/strict'
+import {
+  type AnyApi,
+  decodeRequestBody,
+  type ErrorName,
+  encodeRequest,
+  encodeResponse,
+  errorName,
+  Reader,
+  type RequestInputOf,
+  type ResponseInputOf,
+  type ResponseOf,
+  readRequestHeader,
+  readResponseHeader,
+  responseHeaderVersion,
+} from '@ottla/protocol'
+import type { RequestContext } from '../handlers/request/context.ts'
+import type { ServedApi } from '../handlers/request/served-api.ts'
+import type { AclOperation, ResourceType } from '../security/authorizer.ts'
+
+export type Denied = readonly (readonly [operation: AclOperation, type: ResourceType, name: string])[]
+
+const LENGTH_BYTES = 4
+
+export function contextOf(apiVersion: number, denied: Denied = []): RequestContext {
+  return {
+    principal: 'User:ANONYMOUS',
+    listener: 'PLAINTEXT',
+    clientAddress: '127.0.0.1',
+    clientPort: 50_000,
+    clientId: 'test',
+    apiVersion,
+    clientSoftwareName: 'unknown',
+    clientSoftwareVersion: 'unknown',
+    isTokenAuthenticated: false,
+    connectionId: 1,
+    receivedMs: 0,
+    closed: new AbortController().signal,
+    speakFor: () => {},
+    identify: () => undefined,
+    brokerId: null,
+    acceptBroker: () => undefined,
+    pauseFor: () => undefined,
+    holdNext: () => undefined,
+    releaseAfterSend: () => undefined,
+    charge: () => undefined,
+    memory: { takeNow: () => undefined, give: () => undefined },
+    authorizeSomewhere: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
+    authorize: (...asked) => !denied.some((rule) => rule.every((part, i) => part === asked[i])),
+  }
+}
+
+interface CallOptions<A extends AnyApi> {
+  readonly version: number
+  readonly request: RequestInputOf<A>
+  readonly denied?: Denied
+  /** How the client differs from that of `contextOf`. */
+  readonly client?: Partial<RequestContext>
+}
+
+export async function call<A extends AnyApi>(
+  { api, handle }: ServedApi<A>,
+  { version, request, denied = [], client }: CallOptions<A>,
+): Promise<ResponseOf<A>> {
+  const sent = Buffer.concat(encodeRequest(api, version, { correlationId: 7, clientId: 'test' }, request))
+  const reader = new Reader(sent.subarray(LENGTH_BYTES))
+  readRequestHeader(reader, () => api.flexible)
+  const decoded = decodeRequestBody(api, version, reader, { trailing: 'refused' })
+  const reply = await handle({ ...contextOf(version, denied), ...client }, decoded)
+  assert.notEqual(reply, null)
+  const answered = Buffer.concat(encodeResponse(api, version, 7, reply as ResponseInputOf<A>))
+  return decodeBody(api, version, answered)
+}
+
+function decodeBody<A extends AnyApi>(api: A, version: number, frame: Buffer): ResponseOf<A> {
+  const reader = new Reader(frame.subarray(LENGTH_BYTES))
+  readResponseHeader(reader, responseHeaderVersion(api, version))
+  const response = api.response.at(version).read(reader)
+  reader.finish()
+  return response
+}
+
+export function errorsOf(results: readonly { readonly errorCode: number }[]): ErrorName[] {
+  return results.map(({ errorCode }) => errorName(errorCode))
+}

@@ -1,0 +1,210 @@
+/**
+ * For tests: a whole broker on a disk and a network in memory, in which time stands still until the test moves it. A
+ * second life of the broker finds the disk and the metadata of the first.
+ */
+import assert from 'node:assert/strict'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { MemoryNetwork } from '@ottla/base/network'
+import type { ObjectStore } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { type MemoryContent, MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { BatchBuilder, type BatchFields, type Codec, type NewRecord } from '@ottla/protocol/records'
+import { Broker } from '../broker.ts'
+import { loadedApis } from './loaded-apis.ts'
+import { RawClient } from './raw-client.ts'
+
+export const NOW_MS = 1_700_000_000_000
+const BROKER_HOST = 'broker'
+const PORT = 9092
+
+export type Settings = { readonly [name: string]: string }
+export type ProduceReply = ResponseOf<typeof Produce>['responses'][number]['partitionResponses'][number]
+export type FetchReply = ResponseOf<typeof Fetch>['responses'][number]['partitions'][number]
+export type FetchInput = RequestInputOf<typeof Fetch>
+
+export interface TestBatch extends BatchFields {
+  readonly codec?: Codec
+  readonly records?: readonly Partial<NewRecord>[]
+}
+
+/** A batch of one record unless told otherwise, stamped with the time at which a world begins. */
+export function batchOf({ codec = 'none', records = [{}], ...fields }: TestBatch = {}): Buffer {
+  const builder = new BatchBuilder({ codec, bytesMax: Number.MAX_SAFE_INTEGER })
+  for (const record of records) builder.append({ timestampMs: NOW_MS, key: 'k', value: 'v', ...record })
+  return Buffer.from(builder.build(fields))
+}
+
+export interface StillWorldOptions {
+  readonly settings?: Settings
+  /** `holdSyncs` and faults are the test's to set. */
+  readonly disk?: MemoryDisk
+  readonly time?: FakeTime
+  readonly content?: MemoryContent
+  /** How much memory the broker believes to have. */
+  readonly memoryBytes?: number
+  /** The objects of `object.store`. */
+  readonly objects?: ObjectStore
+  /** For several worlds that reach each other. They share the time, too. */
+  readonly network?: MemoryNetwork
+  /** The name of the broker in the network. */
+  readonly host?: string
+}
+
+export class StillWorld implements AsyncDisposable {
+  readonly time: FakeTime
+  readonly network: MemoryNetwork
+  readonly disk: MemoryDisk
+  readonly logger = new MemoryLogger()
+  readonly content: MemoryContent
+  readonly objects: ObjectStore
+  readonly #settings: Settings
+  readonly #host: string
+  #broker: Broker | null = null
+
+  private constructor(options: StillWorldOptions) {
+    this.time = options.time ?? new FakeTime({ wallMs: NOW_MS })
+    this.network = options.network ?? new MemoryNetwork({ timers: this.time })
+    this.#host = options.host ?? BROKER_HOST
+    this.disk = options.disk ?? new MemoryDisk({ random: seededRandom(1), clock: this.time })
+    this.content = options.content ?? memoryContent()
+    this.objects = options.objects ?? new MemoryObjectStore({ clock: this.time })
+    this.#settings = options.settings ?? {}
+  }
+
+  static async start(options: StillWorldOptions = {}): Promise<StillWorld> {
+    await loadedApis()
+    const world = new StillWorld(options)
+    const { time, disk, logger, network, content, objects } = world
+    const ports = {
+      clock: time,
+      timers: time,
+      random: seededRandom(2),
+      logger,
+      disk,
+      network: network.join(world.#host),
+      openStore: async () => new MemoryStore({ content }),
+      openObjects: async () => objects,
+    }
+    const { memoryBytes = 2 ** 34 } = options
+    const starting = Broker.start({
+      storage: 'memory',
+      ...('listeners' in world.#settings ? {} : { port: PORT }),
+      settings: world.#settings,
+      ports: { ...ports, memoryBytesMax: () => memoryBytes },
+    })
+    world.#broker = await world.time.until(starting)
+    return world
+  }
+
+  get broker(): Broker {
+    return this.#broker!
+  }
+
+  /** A broker in the same place, once this one has stopped. */
+  async restart(): Promise<StillWorld> {
+    await this[Symbol.asyncDispose]()
+    const { disk, time, content, network, objects } = this
+    return StillWorld.start({ objects, disk, time, content, network, host: this.#host, settings: this.#settings })
+  }
+
+  /** With `isPatient`, replies may take time: await them in `time.until`. */
+  async connect(options: { host?: string; clientId?: string; isPatient?: boolean } = {}): Promise<RawClient> {
+    const { host = 'client', clientId, isPatient = false } = options
+    const pump = isPatient ? undefined : () => this.time.settle()
+    const dial = async () => {
+      const connection = await this.network.join(host).connect({ host: this.#host, port: PORT, timeoutMs: 1000 })
+      return new RawClient(connection, { ...(pump && { pump }), ...(clientId === undefined ? {} : { clientId }) })
+    }
+    return this.time.until(dial())
+  }
+
+  /** Makes a topic and answers its id. */
+  async createTopic(
+    client: RawClient,
+    name: string,
+    options: { partitions?: number; configs?: Settings } = {},
+  ): Promise<string> {
+    const { partitions = 1, configs = {} } = options
+    const reply = await client.ask(CreateTopics, 7, {
+      topics: [
+        {
+          name,
+          numPartitions: partitions,
+          replicationFactor: 1,
+          assignments: [],
+          configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
+        },
+      ],
+      timeoutMs: 1000,
+    })
+    const [topic] = reply.topics
+    assert.equal(topic!.errorCode, 0, `${topic!.errorMessage}`)
+    return topic!.topicId
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.time.until(this.broker[Symbol.asyncDispose]())
+  }
+}
+
+export interface ProduceOptions {
+  readonly version?: number
+  readonly acks?: number
+  readonly topic?: string
+  readonly partition?: number
+  readonly timeoutMs?: number
+}
+
+export function produceRequest(records: Buffer | null, options: ProduceOptions = {}): RequestInputOf<typeof Produce> {
+  const { acks = -1, topic = 't', partition = 0, timeoutMs = 1000 } = options
+  return { acks, timeoutMs, topicData: [{ name: topic, partitionData: [{ index: partition, records }] }] }
+}
+
+/** Sends one batch, by name, and answers what became of it. */
+export async function produceOne(
+  client: RawClient,
+  records: Buffer | null,
+  options: ProduceOptions = {},
+): Promise<ProduceReply> {
+  const reply = await client.ask(Produce, options.version ?? 12, produceRequest(records, options))
+  return reply.responses[0]!.partitionResponses[0]!
+}
+
+/** The name of the error that producing the batch ends in. */
+export async function produceError(
+  client: RawClient,
+  records: Buffer | null,
+  options: ProduceOptions = {},
+): Promise<ErrorName> {
+  return errorName((await produceOne(client, records, options)).errorCode)
+}
+
+export interface FetchOptions extends Partial<Omit<FetchInput, 'topics'>> {
+  readonly version?: number
+  readonly topic?: string
+  readonly partition?: number
+  readonly offset?: number
+  readonly partitionMaxBytes?: number
+  readonly currentLeaderEpoch?: number
+  readonly lastFetchedEpoch?: number
+}
+
+/** A fetch of one partition, by name, that does not wait unless told. */
+export function fetchRequest(options: FetchOptions = {}): FetchInput {
+  const { topic = 't', partition = 0, offset = 0, partitionMaxBytes = 1_000_000, version, ...rest } = options
+  const { currentLeaderEpoch = -1, lastFetchedEpoch = -1, ...request } = rest
+  const asked = { partition, fetchOffset: offset, partitionMaxBytes, currentLeaderEpoch, lastFetchedEpoch }
+  return { maxWaitMs: 0, minBytes: 1, topics: [{ topic, partitions: [asked] }], ...request }
+}
+
+export async function fetchOne(client: RawClient, options: FetchOptions = {}): Promise<FetchReply> {
+  const reply = await client.ask(Fetch, options.version ?? 12, fetchRequest(options))
+  return reply.responses[0]!.partitions[0]!
+}

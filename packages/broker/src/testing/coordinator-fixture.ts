@@ -1,0 +1,355 @@
+/**
+ * For tests: a coordinator with a small machine, over real partitions on a disk in memory, with a fake clock.
+ * `restart` starts a new broker on the same disk, after a crash or a stop.
+ */
+import assert from 'node:assert/strict'
+import { type Random, seededRandom } from '@ottla/base'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { emptyImage, type ImageChange, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
+import { BatchBuilder, type BatchFields, type Codec } from '@ottla/protocol/records'
+import { OpenSegments, TailBudget } from '@ottla/storage'
+import type { ControllerClient } from '../cluster/commands/controller-client.ts'
+import { Coordinator } from '../coordinator/runtime/coordinator.ts'
+import {
+  answer,
+  answerError,
+  type CoordinatorRecord,
+  type Machine,
+  type Operation,
+  type RecordOrigin,
+  type Step,
+  step,
+  type Ticket,
+  type TransactionEnd,
+} from '../coordinator/runtime/state-machine.ts'
+import type { Partition } from '../partition/partition.ts'
+import { Partitions } from '../partition/partitions.ts'
+import { LogDirectory } from '../partition/storage/log-directories.ts'
+import { brokerConfig } from './memory-broker.ts'
+import { noCluster } from './no-cluster.ts'
+
+export const TOPIC = '__toy_state'
+export const COMMIT_TIMEOUT_MS = 5000
+const NOW_MS = 1_700_000_000_000
+
+/**
+ * A map of strings. Records of a transaction count when it is committed. Tickets in `waiting` wait until the machine is
+ * unloaded.
+ */
+export class ToyMachine implements Machine {
+  readonly values = new Map<string, string>()
+  readonly pending = new Map<number, Map<string, string>>()
+  readonly origins: RecordOrigin[] = []
+  readonly waiting: Ticket<string>[] = []
+  /** Everything that happened to the machine, in order. */
+  readonly events: string[] = []
+  /** What `loaded` and `imageChanged` give. */
+  readonly onLoaded: () => Step
+  onImage: (change: ImageChange) => Step = () => step()
+  #onApply: (key: string) => void
+
+  constructor(options: { onLoaded?: () => Step; onApply?: (key: string) => void } = {}) {
+    this.onLoaded = options.onLoaded ?? (() => step())
+    this.#onApply = options.onApply ?? (() => {})
+  }
+
+  apply({ key, value }: CoordinatorRecord, origin: RecordOrigin): void {
+    this.#onApply(String(key))
+    this.events.push(`apply ${key}=${value}`)
+    this.origins.push(origin)
+    const values = origin.producerId < 0 ? this.values : this.#pendingOf(origin.producerId)
+    if (value === null) values.delete(String(key))
+    else values.set(String(key), String(value))
+  }
+
+  markerAppended({ producerId, outcome }: TransactionEnd): void {
+    this.events.push(`${outcome} ${producerId}`)
+    if (outcome === 'commit') for (const [key, value] of this.#pendingOf(producerId)) this.values.set(key, value)
+    this.pending.delete(producerId)
+  }
+
+  highWatermarkMoved(): void {}
+
+  verify(): void {}
+
+  loaded(nowMs: number): Step {
+    this.events.push(`loaded at ${nowMs - NOW_MS}`)
+    return this.onLoaded()
+  }
+
+  unloaded(): Step {
+    this.events.push('unloaded')
+    return step({ answers: this.waiting.map((ticket) => answerError(ticket, new ProtocolError('NOT_COORDINATOR'))) })
+  }
+
+  imageChanged(change: ImageChange): Step {
+    this.events.push(`image ${change.before.revision} to ${change.image.revision}`)
+    return this.onImage(change)
+  }
+
+  #pendingOf(producerId: number): Map<string, string> {
+    const values = this.pending.get(producerId) ?? new Map<string, string>()
+    this.pending.set(producerId, values)
+    return values
+  }
+}
+
+export type ToyOperation<Reply = string> = Operation<ToyMachine, Reply>
+
+export function recordOf(key: string, value: string | null): CoordinatorRecord {
+  return { key: Buffer.from(key), value: value === null ? null : Buffer.from(value) }
+}
+
+/** Appends the records. The reply is the state before them. */
+export function put(...pairs: readonly (readonly [string, string | null])[]): ToyOperation {
+  return (machine, ticket) => {
+    machine.events.push('decide')
+    const records = pairs.map(([key, value]) => recordOf(key, value))
+    return step({ records, answers: [answer(ticket, textOf(machine))] })
+  }
+}
+
+export function textOf({ values }: ToyMachine): string {
+  return Array.from(values, ([key, value]) => `${key}=${value}`).join(' ')
+}
+
+/** The outcome of a request: `waiting`, the reply, or the name of the error. */
+export interface Asked {
+  outcome: string
+}
+
+export interface WorldOptions {
+  readonly seed?: number
+  readonly syncDelayMs?: (random: Random) => number
+  readonly configs?: { readonly [name: string]: string }
+  readonly codec?: Codec
+  readonly appendsUnderMinIsr?: boolean
+}
+
+export interface TopicState {
+  readonly id?: string
+  readonly partitions?: number
+  /** The leader of every partition; −1 for none. */
+  readonly leader?: number
+  readonly leaderEpoch?: number
+  readonly replicas?: readonly number[]
+  /** Without it, only this broker is in sync. */
+  readonly isr?: readonly number[]
+  readonly minInSyncReplicas?: number
+}
+
+export class CoordinatorWorld {
+  readonly time = new FakeTime({ wallMs: NOW_MS })
+  readonly random: Random
+  readonly disk: MemoryDisk
+  readonly logger = new MemoryLogger()
+  readonly #options: WorldOptions
+  /** The machines of the present broker. The newest of a partition is the last. */
+  machines: { readonly index: number; readonly machine: ToyMachine }[] = []
+  makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
+  readonly session = { epoch: 1, isLive: true, isExpired: false }
+  partitions!: Partitions
+  coordinator!: Coordinator<ToyMachine>
+  #directory: LogDirectory | null = null
+  #image: MetadataImage = emptyImage
+
+  constructor(options: WorldOptions = {}) {
+    this.#options = options
+    this.random = seededRandom(`world ${options.seed ?? 1}`)
+    const delayMs = options.syncDelayMs
+    this.disk = new MemoryDisk({
+      random: this.random,
+      clock: this.time,
+      ...(delayMs && { syncDelay: { timers: this.time, delayMs: () => delayMs(this.random) } }),
+    })
+  }
+
+  /** A world with one partition, which is loaded. */
+  static async open(options: WorldOptions & { makeMachine?: (index: number) => ToyMachine } = {}) {
+    const world = new CoordinatorWorld(options)
+    if (options.makeMachine) world.makeMachine = options.makeMachine
+    await world.restart()
+    return world
+  }
+
+  /** Starts a new broker on the same disk. The earlier one is forgotten, as after kill -9, unless it was stopped. */
+  start(): void {
+    const { disk, time, logger } = this
+    this.#directory?.[Symbol.dispose]()
+    const syncs = new SyncQueue(disk)
+    this.#directory = LogDirectory.open(disk, '/data', { random: seededRandom('directories'), syncs })
+    this.machines = []
+    this.#image = emptyImage
+    const partitions = new Partitions({
+      cluster: { ...noCluster(), session: this.session },
+      brokerId: 1,
+      disk,
+      directories: [this.#directory],
+      clock: time,
+      timers: time,
+      logger,
+      random: seededRandom('jitter'),
+      syncs,
+      tail: new TailBudget(1 << 20),
+      openSegments: new OpenSegments(),
+      onFailure: () => {},
+      onOpened: (partition) => coordinator.opened(partition),
+    })
+    const coordinator = new Coordinator<ToyMachine>({
+      topicName: TOPIC,
+      controller: {} as ControllerClient,
+      config: brokerConfig,
+      image: () => this.#image,
+      brokerId: 1,
+      partitions,
+      clock: time,
+      timers: time,
+      logger,
+      makeMachine: (index) => this.#newMachine(index),
+      settings: () => {
+        const { codec = 'none', appendsUnderMinIsr = true } = this.#options
+        return { commitTimeoutMs: COMMIT_TIMEOUT_MS, codec, appendsUnderMinIsr }
+      },
+    })
+    this.partitions = partitions
+    this.coordinator = coordinator
+  }
+
+  async restart(topic: TopicState = {}): Promise<void> {
+    this.start()
+    this.publish(topic)
+    await this.time.until(this.partitions.opened())
+    this.partitions.renameStrays()
+    await this.loaded()
+  }
+
+  async stop(): Promise<void> {
+    await this.time.until(this.coordinator[Symbol.asyncDispose]())
+    await this.time.until(this.partitions[Symbol.asyncDispose]())
+  }
+
+  publish(topic: TopicState | null = {}): void {
+    const images = topic === null ? [] : [topicImage(topic, this.#options.configs ?? {})]
+    this.#image = {
+      ...emptyImage,
+      revision: this.#image.revision + 1,
+      topicsById: new Map(images.map((image) => [image.id, image])),
+      topicsByName: new Map(images.map((image) => [image.name, image])),
+    }
+    this.partitions.publish(this.#image, brokerConfig())
+    this.coordinator.publish(this.#image)
+  }
+
+  /** Waits until no partition is loading. */
+  async loaded(): Promise<void> {
+    await this.time.untilTrue(() =>
+      this.coordinator.ledPartitions().every((index) => !this.coordinator.isLoading(index)),
+    )
+  }
+
+  settle(): Promise<void> {
+    return this.time.settle()
+  }
+
+  submit<Reply>(operation: ToyOperation<Reply>, index = 0): Asked {
+    return asked(this.coordinator.ask(this.#keyIn(index), operation))
+  }
+
+  read(index = 0): Asked {
+    return asked(
+      this.coordinator.read(this.#keyIn(index), (machine) => ({ reply: textOf(machine), requiredHighWatermark: null })),
+    )
+  }
+
+  /** A key that this partition has. */
+  #keyIn(index: number): string {
+    const count = this.#image.topicsByName.get(TOPIC)?.partitions.length ?? 1
+    for (let key = 0; ; key++) if (partitionOfKey(String(key), count) === index) return String(key)
+  }
+
+  /** The newest machine of the partition. */
+  machine(index = 0): ToyMachine {
+    const made = this.machines.findLast((candidate) => candidate.index === index)
+    assert.ok(made, `A machine was made for partition ${index}`)
+    return made.machine
+  }
+
+  partition(index = 0, id = 'A'): Partition {
+    const partition = this.partitions.find(idOf(id), index)
+    assert.ok(partition, `Partition ${index} is open`)
+    return partition
+  }
+
+  /**
+   * Appends a batch that the coordinator did not write. Control batches go directly to the log, because a client may
+   * not send them.
+   */
+  async appendBatch(batch: Buffer, index = 0): Promise<void> {
+    const { log, leaderEpoch } = this.partition(index)
+    log.append(batch, 0, { leaderEpoch, appendTimeMs: this.time.wallMs() })
+    await this.time.until(log.whenSynced())
+  }
+
+  errors(): string[] {
+    return this.logger.lines.filter(({ level }) => level === 'error').map(({ message }) => message)
+  }
+
+  #newMachine(index: number): ToyMachine {
+    const machine = this.makeMachine(index)
+    this.machines.push({ index, machine })
+    return machine
+  }
+}
+
+export function batchOf(records: readonly CoordinatorRecord[], fields: BatchFields & { codec?: Codec } = {}): Buffer {
+  const builder = new BatchBuilder({ codec: fields.codec ?? 'none' })
+  for (const record of records) builder.append({ timestampMs: NOW_MS, ...record })
+  return Buffer.from(builder.build(fields))
+}
+
+function asked(promise: Promise<unknown>): Asked {
+  const result: Asked = { outcome: 'waiting' }
+  promise.then(
+    (reply) => {
+      result.outcome = String(reply)
+    },
+    (error: unknown) => {
+      result.outcome = errorOf(error)
+    },
+  )
+  return result
+}
+
+function errorOf(error: unknown): ErrorName | string {
+  return error instanceof ProtocolError ? error.error : String(error)
+}
+
+function idOf(text: string): string {
+  return text.padEnd(22, 'x')
+}
+
+function topicImage(topic: TopicState, configs: { readonly [name: string]: string }): TopicImage {
+  const {
+    id = 'A',
+    partitions = 1,
+    leader = 1,
+    leaderEpoch = 0,
+    replicas = [1],
+    isr = [1],
+    minInSyncReplicas = 1,
+  } = topic
+  const replica = { replicas, isr, leader, leaderEpoch, partitionEpoch: leaderEpoch }
+  const all = { 'min.insync.replicas': String(minInSyncReplicas), ...configs }
+  return {
+    id: idOf(id),
+    name: TOPIC,
+    internal: true,
+    revision: 1,
+    configs: new Map(Object.entries(all)),
+    partitions: Array.from({ length: partitions }, (_, index) => ({ index, ...replica })),
+  }
+}

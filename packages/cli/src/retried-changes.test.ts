@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { BrokersUnreachableError, ConnectionClosedError } from '@ottla/client/errors'
+import { untilAnswered } from './retried-changes.ts'
+
+const { signal } = new AbortController()
+const UNKNOWN = Object.assign(new Error('The request timed out'), { error: 'REQUEST_TIMED_OUT' })
+
+/** Changes with these answers, one for each attempt; the last one is repeated. Errors are thrown. */
+function changing(...answers: readonly unknown[]) {
+  const time = new FakeTime()
+  const client = {
+    backoff: { firstMs: 100, maxMs: 1000 },
+    ports: { clock: time, timers: time, random: seededRandom(1) },
+  }
+  const asked: boolean[] = []
+  const change = async (mayBeDone: boolean): Promise<unknown> => {
+    asked.push(mayBeDone)
+    const answer = answers[Math.min(asked.length, answers.length) - 1]
+    if (answer instanceof Error) throw answer
+    return answer
+  }
+  return { time, asked, done: untilAnswered(client as never, change, { signal }) }
+}
+
+test('a change is repeated until its outcome is known, and learns that it may be done already', async () => {
+  const known = [{ name: 't', error: null }]
+  const { time, asked, done } = changing(
+    new ConnectionClosedError('Lost'),
+    [{ error: UNKNOWN }],
+    [UNKNOWN],
+    UNKNOWN,
+    known,
+  )
+  await time.run(10_000)
+  assert.equal(await done, known)
+  assert.deepEqual(asked, [false, true, true, true, true])
+})
+
+test('an outcome that stays unknown takes nothing from the others, and other errors are not repeated', async () => {
+  const partly = [
+    { name: 'a', error: null },
+    { name: 'b', error: UNKNOWN },
+  ]
+  const { time, done } = changing(partly)
+  await time.run(40_000)
+  assert.equal(await done, partly)
+  const refused = changing(new Error('Refused'))
+  await assert.rejects(refused.done, /Refused/)
+  assert.deepEqual(refused.asked, [false])
+})
+
+test('after a lost answer, errors that pass are waited for, and one that stays does not hide that the outcome is unknown', async () => {
+  const away = new BrokersUnreachableError('Nobody answers')
+  const known = changing(new ConnectionClosedError('Lost'), away, away, 'known')
+  await known.time.run(10_000)
+  assert.equal(await known.done, 'known')
+  const unknown = changing(new ConnectionClosedError('Lost'), away)
+  const refused = assert.rejects(unknown.done, /Lost/)
+  await unknown.time.run(40_000)
+  await refused
+  const unasked = changing(away)
+  await assert.rejects(unasked.done, away)
+  assert.deepEqual(unasked.asked, [false])
+})

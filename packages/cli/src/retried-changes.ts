@@ -1,0 +1,53 @@
+/**
+ * Repeats changes whose outcome is unknown: a broker got no answer from the controller and says REQUEST_TIMED_OUT, or the answer of
+ * the broker was lost, and the client could not find out what became of the change. The same change does nothing the second time.
+ * But its answer may then be an error, for example that the topic exists. `mayBeDone` tells the caller that the first attempt may be
+ * the reason. Errors that pass, such as a missing leader, are then waited for, too: only the outcome tells what was done.
+ */
+import { type Client, isLostConnection, isRetriable, withRetries } from '@ottla/client'
+
+/** In this time a broker restarts, or another one takes over. */
+const REPEAT_MS_MAX = 30_000
+const UNKNOWN = 'REQUEST_TIMED_OUT'
+
+/** `change` resolves with anything, or with outcomes: errors, or objects that may have an `error`. */
+export async function untilAnswered<T>(
+  client: Pick<Client, 'backoff' | 'ports'>,
+  change: (mayBeDone: boolean) => Promise<T>,
+  { signal }: { readonly signal: AbortSignal },
+): Promise<T> {
+  let lost: unknown = null
+  const attempt = async (): Promise<T> => {
+    const result = await change(lost !== null)
+    if (!Array.isArray(result) || !result.some(isUnknown)) return result
+    throw new UnknownOutcome(result)
+  }
+  const canRetry = (error: unknown): boolean => {
+    const isLost = isLostConnection(error) || error instanceof UnknownOutcome || isUnknown(error)
+    if (isLost) lost ??= error
+    return lost !== null && (isLost || isRetriable(error)) && !signal.aborted
+  }
+  const { backoff, ports } = client
+  try {
+    return await withRetries(attempt, { backoff, ports, canRetry, signal, timeoutMs: REPEAT_MS_MAX })
+  } catch (error) {
+    // Some of the outcomes may be known.
+    if (error instanceof UnknownOutcome) return error.result as T
+    // A later error would sound as if nothing had been changed.
+    throw lost !== null && !(lost instanceof UnknownOutcome) && isRetriable(error) ? lost : error
+  }
+}
+
+class UnknownOutcome extends Error {
+  readonly result: unknown
+
+  constructor(result: unknown) {
+    super('The outcome is unknown')
+    this.result = result
+  }
+}
+
+function isUnknown(outcome: unknown): boolean {
+  const { error } = (outcome ?? {}) as { readonly error?: unknown }
+  return error === UNKNOWN || (error instanceof Error && isUnknown(error))
+}

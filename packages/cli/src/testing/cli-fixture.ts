@@ -1,0 +1,90 @@
+/** Owns what the tests of the command line share: they run a command without a process, on files in memory. */
+
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import type { MemoryNetwork } from '@ottla/base/network'
+import type { Stdio } from '@ottla/base/terminal'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { systemClock } from '@ottla/base/time'
+import { openClient } from '@ottla/client'
+import { BrokersUnreachableError } from '@ottla/client/errors'
+import { runCommand } from '../run.ts'
+
+/** A batch written by Kafka's own classes: three records at 2023-11-14T22:13:20Z, the first with key k1 and value v1. */
+export const BATCH_HEX =
+  '00000000000000000000006affffffff021b1467820000000000020000018bcfe568000000018bcfe56805ffffffffffffffffffffffffffff00' +
+  '00000322000000046b310476310402680278026e013a000a02012e68656c6c6f2068656c6c6f2068656c6c6f2068656c6c6f0010001304046b33' +
+  '0100'
+
+/** Streams without a process: the input is empty and the output is dropped, except for the given members. */
+export function fakeStreams(given: Partial<Stdio>): Stdio {
+  return {
+    input: async function* () {},
+    file: async function* () {},
+    wholeFile: async () => Buffer.alloc(0),
+    write: () => null,
+    drained: async () => {},
+    writeError: () => {},
+    inputIsTerminal: false,
+    outputIsTerminal: false,
+    errorIsTerminal: false,
+    outputClosed: new AbortController().signal,
+    ...given,
+  }
+}
+
+/** Runs a command without a process. It can reach no broker, and its disk has only these files. */
+export async function run(args: readonly string[], files: Readonly<Record<string, Buffer>> = {}) {
+  const out: Buffer[] = []
+  const err: string[] = []
+  const disk = diskWith(files)
+  const streams = fakeStreams({
+    file: async function* (path) {
+      yield disk.readFile(path)
+    },
+    wholeFile: async (path) => disk.readFile(path),
+    write: (bytes) => {
+      out.push(Buffer.from(bytes as string))
+      return null
+    },
+    writeError: (text) => void err.push(text),
+  })
+  const refuse = async (bootstrap: string): Promise<never> => {
+    throw new BrokersUnreachableError(`Cannot reach any broker (${bootstrap})`)
+  }
+  const { signal } = new AbortController()
+  const code = await runCommand(args, { streams, clock: systemClock, disk, signal, openClient: refuse })
+  return { code, out: Buffer.concat(out).toString(), err: err.join('') }
+}
+
+/** Runs a command against the broker `own` of a network in memory. `text` has both output streams. */
+export async function runInMemory(
+  { time, network }: { readonly time: FakeTime; readonly network: MemoryNetwork },
+  args: readonly string[],
+  disk = new MemoryDisk(),
+): Promise<{ code: number; text: string }> {
+  let text = ''
+  const write = (more: string | Uint8Array): null => {
+    text += String(more)
+    return null
+  }
+  const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
+  const context = {
+    streams: fakeStreams({ write, writeError: write }),
+    clock: time,
+    disk,
+    signal: new AbortController().signal,
+    openClient: (bootstrap: string) => openClient({ bootstrap, ports }),
+  }
+  const code = await time.until(runCommand([...args, '--bootstrap', 'own:9092'], context))
+  return { code, text }
+}
+
+function diskWith(files: Readonly<Record<string, Buffer>>): MemoryDisk {
+  const disk = new MemoryDisk()
+  for (const [path, bytes] of Object.entries(files)) {
+    disk.makeDirectory(path.slice(0, path.lastIndexOf('/')))
+    disk.replaceFile(path, bytes)
+  }
+  return disk
+}

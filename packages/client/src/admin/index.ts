@@ -1,0 +1,18 @@
+/** The public Admin API, and the requests that only Ottla's own tools send. */
+export * from '../admin.ts'
+export { ask, groupBounds } from './call.ts'
+export { listConfigResources } from './configs.ts'
+export {
+  FETCH_BY_NAME_MAX,
+  hasError,
+  matchesAny,
+  missingPermission,
+  type SourceSurvey,
+  surveySource,
+} from './link-access.ts'
+export { type LinkComparison, type LinkDifference, type VerifyOptions, verifyLink } from './link-verification.ts'
+export { describeMirrors, type MirrorDescription, type MirrorState, worstState } from './mirrors.ts'
+export { describeRemoteLogs } from './remote-logs.ts'
+export { alterShareOffsets, listShareOffsets } from './share-group-offsets.ts'
+export { describeShareRecords } from './share-records.ts'
+export { listTaskFailures, type TaskFailure } from './task-failures.ts'

@@ -1,0 +1,23 @@
+/** Consumers with assigned partitions, of consumer groups, and of share groups. */
+export { AssignedConsumer, type AssignedConsumerOptions, type Assignment } from './assigned-consumer.ts'
+export { EventLoopShare } from './event-loop-share.ts'
+export { type ConsumerRecord, FetchedBatch, withOwnMemory } from './fetched-batch.ts'
+export { Fetcher, type FetchOptions } from './fetcher.ts'
+export type { AssignorName } from './group/classic-assignors.ts'
+export { decodeSubscription } from './group/consumer-protocol.ts'
+export { type DeadLetterOptions, messageOf } from './group/dead-letters.ts'
+export type { HandlerContext } from './group/handler-call.ts'
+export { type GroupPartition, partitionKey } from './group/membership.ts'
+export {
+  type CommittedOffset,
+  commitOnce,
+  fetchOnce,
+  type GroupOffsets,
+  type NewOffset,
+} from './group/offset-requests.ts'
+export { GroupConsumer } from './group-consumer.ts'
+export type { ForEachOptions, GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'
+export { type MarkedBatch, markedBatches } from './marked-batches.ts'
+export { CorruptBatchError, PartitionPosition } from './partition-position.ts'
+export type { ShareRecord } from './share/share-record.ts'
+export { ShareConsumer, type ShareConsumerOptions, type ShareForEachOptions } from './share-consumer.ts'

@@ -1,0 +1,28 @@
+/** The client of a cluster: connections, metadata, authentication, retries and errors. */
+export { blameOf } from './blame.ts'
+export { AddressError } from './bootstrap.ts'
+export { Client, type ClientOptions, openClient } from './client.ts'
+export type { ClientEvent, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
+export { Coordinator } from './coordinator.ts'
+export {
+  type Format,
+  formats,
+  type LateFormat,
+  type NewRecordPart,
+  type RecordPart,
+  type StandardSchema,
+} from './formats.ts'
+export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
+export { type Backoff, isLostConnection, isRetriable, withRetries } from './retry.ts'
+export type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+export type { PemText, SslOptions } from './ssl.ts'
+export { type OpenTelemetryApi, Tracing } from './tracing.ts'
+export {
+  type Decoded,
+  type DecodedRecord,
+  DecodingError,
+  type Sends,
+  type TopicFormats,
+  type TypedRecord,
+  TypedTopic,
+} from './typed-topic.ts'

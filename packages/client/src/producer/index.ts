@@ -1,0 +1,7 @@
+/** The producer and its transactions. */
+export type { ChoosePartition, PartitionerOption } from './chosen-partitions.ts'
+export type { BatchResult, RecordMetadata, StoredRange } from './delivery-reports.ts'
+export { Producer } from './producer.ts'
+export type { ProducerOptions } from './producer-options.ts'
+export type { ProducerRecord } from './producer-record.ts'
+export type { Transaction } from './transaction.ts'

@@ -1,0 +1,51 @@
+/** Asks a schema registry again while it does not answer, up to a limit. */
+import type { Random } from '@ottla/base'
+import type { Clock, Timers } from '@ottla/base/time'
+import { SchemaRegistryError } from '../errors.ts'
+import { withRetries } from '../retry.ts'
+import type { Question, RegistryConnection } from './registry-connection.ts'
+
+export interface RegistryPorts {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly random: Random
+}
+
+const BACKOFF = { firstMs: 100, maxMs: 5_000 }
+
+export class PatientRegistry {
+  readonly #connection: RegistryConnection
+  readonly #ports: RegistryPorts
+  readonly #timeoutMs: number
+
+  constructor(connection: RegistryConnection, options: { readonly ports: RegistryPorts; readonly timeoutMs: number }) {
+    this.#connection = connection
+    this.#ports = options.ports
+    this.#timeoutMs = options.timeoutMs
+  }
+
+  get clock(): Clock {
+    return this.#ports.clock
+  }
+
+  /** Rejects with SchemaRegistryError, whose message begins with `what`. */
+  async ask(question: Question, what = 'Cannot get a schema'): ReturnType<RegistryConnection['ask']> {
+    const canRetry = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
+    const bounds = { backoff: BACKOFF, ports: this.#ports, timeoutMs: this.#timeoutMs, canRetry }
+    try {
+      return await withRetries(() => this.#connection.ask(question), bounds)
+    } catch (cause) {
+      if (!(cause instanceof SchemaRegistryError)) throw cause
+      const advice = ADVICE[cause.code]
+      const text = `${what}: ${cause.message}${advice === undefined ? '' : `. ${advice}`}`
+      throw new SchemaRegistryError(text, cause.code, { cause })
+    }
+  }
+}
+
+const ADVICE: Readonly<Partial<Record<SchemaRegistryError['code'], string>>> = {
+  incompatible:
+    'Programs with an earlier schema of this subject could not read such records, or the other way round: give new fields a default, or ' +
+    'change the compatibility of the subject',
+  refused: 'Check the address of the registry and the login',
+}

@@ -1,0 +1,125 @@
+/**
+ * For tests: a partition as its leaders see it, through elections that lose records, deleted records, and a topic that is
+ * deleted and created again. It answers fetches as Apache Kafka does. Each record has a value of its own.
+ */
+
+import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
+import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
+
+type FetchedRow = RequestOf<typeof Fetch>['topics'][number]['partitions'][number]
+
+interface Batch {
+  readonly baseOffset: number
+  readonly nextOffset: number
+  /** None in the marker of a transaction. */
+  readonly values: readonly string[]
+  readonly bytes: Buffer
+}
+
+export class ChangingLog {
+  topicId = topicIdOf(0)
+  startOffset = 0
+  #topicCount = 1
+  #valueCount = 0
+  #batches: Batch[] = []
+  /** Where each leader has begun, the oldest first. */
+  #epochs = [{ epoch: 0, startOffset: 0 }]
+
+  get endOffset(): number {
+    return this.#batches.at(-1)?.nextOffset ?? 0
+  }
+
+  get leaderEpoch(): number {
+    return this.#epochs.at(-1)!.epoch
+  }
+
+  append(recordCount: number): void {
+    const values = Array.from({ length: recordCount }, () => `v${this.#valueCount++}`)
+    const builder = new BatchBuilder()
+    for (const value of values) builder.append({ timestampMs: 1, key: null, value })
+    this.#push(values, builder.build({ baseOffset: this.endOffset, leaderEpoch: this.leaderEpoch }))
+  }
+
+  appendMarker(): void {
+    const { endOffset: baseOffset, leaderEpoch } = this
+    const producer = { producerId: 99, producerEpoch: 0, coordinatorEpoch: 0 }
+    this.#push([], buildEndTransactionBatch({ ...producer, commit: true, timestampMs: 1, baseOffset, leaderEpoch }))
+  }
+
+  /** Another leader is elected, which lacks the last batches. */
+  elect(options: { lostBatches: number }): void {
+    const epoch = this.leaderEpoch + 1
+    const keptMin = this.#batches.filter(({ baseOffset }) => baseOffset < this.startOffset).length
+    this.#batches.length = Math.max(keptMin, this.#batches.length - options.lostBatches)
+    const { endOffset: startOffset } = this
+    this.#epochs = [...this.#epochs.filter((row) => row.startOffset < startOffset), { epoch, startOffset }]
+  }
+
+  deleteRecords(beforeOffset: number): void {
+    const last = this.#epochs.findLast(({ startOffset }) => startOffset <= beforeOffset)!
+    const later = this.#epochs.filter(({ startOffset }) => startOffset > beforeOffset)
+    this.#epochs = [{ epoch: last.epoch, startOffset: beforeOffset }, ...later]
+    this.startOffset = beforeOffset
+  }
+
+  createAgain(): void {
+    this.topicId = topicIdOf(this.#topicCount++)
+    this.startOffset = 0
+    this.#batches = []
+    this.#epochs = [{ epoch: 0, startOffset: 0 }]
+  }
+
+  values(range: { from: number; to?: number }): string[] {
+    const { from, to = this.endOffset } = range
+    return this.#batches.flatMap(({ baseOffset, values }) =>
+      values.filter((_, index) => baseOffset + index >= from && baseOffset + index < to),
+    )
+  }
+
+  /** The epoch of the leader that has written the record before this offset. */
+  epochBefore(offset: number): number {
+    return this.#epochs.findLast(({ startOffset }) => startOffset < offset)?.epoch ?? -1
+  }
+
+  /** Where a reader continues that has read up to this offset. */
+  continuesAt(read: { offset: number; leaderEpoch: number }): number {
+    const end = read.leaderEpoch < 0 ? this.endOffset : this.#endOf(read.leaderEpoch).endOffset
+    return Math.max(this.startOffset, Math.min(read.offset, end))
+  }
+
+  /** The response to a fetch, with at most so many batches. */
+  fetch(row: FetchedRow, options: { topicId: string; batchesMax: number }) {
+    const { currentLeaderEpoch, lastFetchedEpoch, fetchOffset } = row
+    const shared = { partitionIndex: row.partition, highWatermark: this.endOffset, abortedTransactions: null }
+    const refused = (error: ErrorName) => ({ ...shared, errorCode: errorCode(error), records: null })
+    if (options.topicId !== this.topicId) return refused('UNKNOWN_TOPIC_ID')
+    if (currentLeaderEpoch >= 0 && currentLeaderEpoch < this.leaderEpoch) return refused('FENCED_LEADER_EPOCH')
+    if (fetchOffset < this.startOffset) return refused('OFFSET_OUT_OF_RANGE')
+    if (lastFetchedEpoch >= 0) {
+      const divergingEpoch = this.#endOf(lastFetchedEpoch)
+      const isDiverging = divergingEpoch.epoch < lastFetchedEpoch || divergingEpoch.endOffset < fetchOffset
+      if (isDiverging) return { ...refused('NONE'), divergingEpoch }
+    }
+    if (fetchOffset > this.endOffset) return refused('OFFSET_OUT_OF_RANGE')
+    const batches = this.#batches.filter(({ nextOffset }) => nextOffset > fetchOffset).slice(0, options.batchesMax)
+    return { ...shared, errorCode: 0, records: Buffer.concat(batches.map(({ bytes }) => bytes)) }
+  }
+
+  #push(values: readonly string[], bytes: Buffer): void {
+    const { endOffset: baseOffset } = this
+    const nextOffset = baseOffset + Math.max(1, values.length)
+    this.#batches.push({ baseOffset, nextOffset, values, bytes: Buffer.from(bytes) })
+  }
+
+  /** The newest epoch up to this one, and where its records end. */
+  #endOf(epoch: number): { epoch: number; endOffset: number } {
+    const next = this.#epochs.find((row) => row.epoch > epoch)
+    const found = this.#epochs.findLast((row) => row.epoch <= epoch)
+    return { epoch: found?.epoch ?? epoch, endOffset: next?.startOffset ?? this.endOffset }
+  }
+}
+
+function topicIdOf(index: number): string {
+  return Buffer.from(`source topic ${String(index).padStart(3, '0')}`).toString('base64url')
+}

@@ -1,0 +1,330 @@
+/**
+ * For tests: a program that processes the records of the topic `source` as a member of a group, while random faults happen. It
+ * copies them in transactions to the topic `t`, or remembers them and commits regularly. The model knows which records exist, and what
+ * became of them.
+ */
+import assert from 'node:assert/strict'
+import { type Random, seededRandom } from '@ottla/base'
+import { type ErrorName, errorCode, ZERO_UUID } from '@ottla/protocol'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
+import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import type { GroupConsumer } from '../consumer/group-consumer.ts'
+import { Producer } from '../producer/producer.ts'
+import { ChangingLog } from './changing-log.ts'
+import { metadataAnswer } from './fake-broker.ts'
+import { classicWorld, nextWorld } from './group-fixture.ts'
+import { serveTransactions } from './transaction-fixture.ts'
+
+export type Processing = 'transactions' | 'regular commits'
+
+const SOURCE = 'source'
+/** The group and the partition, as the coordinator's offsets name them. */
+const KEY = 'g 0'
+const STEPS = 40
+/** For everything that must come to an end: longer than any timeout of the program. */
+const PATIENCE_MS = 60_000
+
+type GroupWorld = Awaited<ReturnType<typeof classicWorld>> | Awaited<ReturnType<typeof nextWorld>>
+
+/** One life of the program. */
+interface Program {
+  readonly consumer: GroupConsumer
+  readonly producer: Producer
+  readonly stop: AbortController
+}
+
+export class CopyModel {
+  /** What has happened, for the reader of a failure. */
+  readonly events: string[] = []
+  readonly #processing: Processing
+  readonly #random: Random
+  readonly #world: GroupWorld
+  readonly #served: ReturnType<typeof serveTransactions>
+  readonly #log = new ChangingLog()
+  /** What the program has processed without a transaction, and what other members have. */
+  readonly #remembered: string[] = []
+  #memberEpoch = 1
+  #isCalm = false
+  /** From when the program gets records until it has processed them, also between two attempts. */
+  #isHandling = false
+  #program: Program | null = null
+
+  static async open(seed: number, processing: Processing): Promise<CopyModel> {
+    const random = seededRandom(`${processing} ${seed}`)
+    const world = random.below(2) === 0 ? await classicWorld() : await nextWorld()
+    const served = serveTransactions(world, random.below(2) === 0 ? 1 : 2)
+    const model = new CopyModel({ processing, random, world, served })
+    // Connections learn what a broker speaks when they are opened.
+    world.broker.hangUp()
+    await world.time.run(1000)
+    return model
+  }
+
+  private constructor(parts: {
+    processing: Processing
+    random: Random
+    world: GroupWorld
+    served: ReturnType<typeof serveTransactions>
+  }) {
+    this.#processing = parts.processing
+    this.#random = parts.random
+    this.#world = parts.world
+    this.#served = parts.served
+    this.#serveSource()
+    this.#serveOffsets()
+    this.#assign([0])
+    const { script } = parts.served
+    script.before = (api) => (this.#strikes(12) ? this.#hangUp(`before ${api}`) : null)
+    script.after = (api) => (this.#strikes(12) ? this.#hangUp(`after ${api}`) : null)
+  }
+
+  /** Lets the program run while faults happen, and then until it has processed everything. Throws if it is wrong. */
+  async run(): Promise<void> {
+    this.#log.append(5)
+    await this.#start()
+    for (let step = 0; step < STEPS; step++) {
+      await this.#world.time.run(this.#random.below(500))
+      this.#append()
+      if (this.#strikes(8)) this.#elect()
+      if (this.#strikes(15)) this.#deleteRecords()
+      if (this.#strikes(20)) await this.#createAgain()
+      if (this.#strikes(10)) await this.#rebalance()
+      if (this.#strikes(15)) await this.#restart()
+    }
+    this.#isCalm = true
+    await this.#checkAllProcessed()
+    // What was committed shows when the program begins there.
+    await this.#restart()
+    this.#log.append(1)
+    await this.#checkAllProcessed()
+    if (this.#processing === 'transactions') assert.deepEqual(repeated(this.#processed), [], 'records copied twice')
+    await this.#end()
+  }
+
+  /** All records that count as processed. */
+  get #processed(): string[] {
+    return [...this.#served.id.committed, ...this.#remembered]
+  }
+
+  /** Records of the log that do not count as processed. */
+  get #missing(): string[] {
+    const processed = new Set(this.#processed)
+    return this.#log.values({ from: this.#log.startOffset }).filter((value) => !processed.has(value))
+  }
+
+  async #checkAllProcessed(): Promise<void> {
+    await this.#until(() => this.#missing.length === 0)
+    assert.deepEqual(this.#missing, [], 'records that were not processed')
+  }
+
+  #append(): void {
+    const count = this.#random.below(4)
+    if (count > 0) this.#log.append(count)
+    if (this.#random.below(4) === 0) this.#log.appendMarker()
+  }
+
+  #elect(): void {
+    this.#log.elect({ lostBatches: this.#random.below(8) })
+    this.#note(`leader ${this.#log.leaderEpoch} has records up to ${this.#log.endOffset}`)
+    this.#append()
+  }
+
+  #deleteRecords(): void {
+    const { startOffset, endOffset } = this.#log
+    this.#log.deleteRecords(startOffset + this.#random.below(endOffset - startOffset + 1))
+    this.#note(`log begins at ${this.#log.startOffset}`)
+  }
+
+  /**
+   * A transaction names the topic of its offsets, not the topic's id. So the coordinator could store an offset of the old topic for the new
+   * one, and transactions have to end before.
+   */
+  async #createAgain(): Promise<void> {
+    if (this.#processing === 'transactions') await this.#until(() => this.#missing.length === 0 && !this.#isHandling)
+    this.#log.createAgain()
+    this.#served.id.deleteOffsets()
+    this.#memberEpoch++
+    this.#note('topic created again')
+    this.#append()
+  }
+
+  /** Another member has the partition for a while. */
+  async #rebalance(): Promise<void> {
+    this.#assign([])
+    const { consumer } = this.#program!
+    const { id } = this.#served
+    await this.#until(() => consumer.assignment.length === 0 && id.state !== 'Ongoing')
+    assert.deepEqual(consumer.assignment, [], 'partitions that the member does not release')
+    const committed = { offset: id.offsets.get(KEY) ?? 0, leaderEpoch: id.leaderEpochs.get(KEY) ?? -1 }
+    const from = this.#log.continuesAt(committed)
+    const to = from + this.#random.below(this.#log.endOffset - from + 1)
+    this.#note(`another member processes ${from} to ${to}`)
+    this.#remembered.push(...this.#log.values({ from, to }))
+    if (to > from) id.storeOffset(KEY, to, this.#log.epochBefore(to))
+    this.#assign([0])
+  }
+
+  #assign(partitions: readonly number[]): void {
+    const { script } = this.#world
+    script.assigned = partitions.map((partition) => ({ topic: SOURCE, partition }))
+    script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    this.#memberEpoch++
+    script.next = (request) => {
+      const isKnown = request.memberEpoch === this.#memberEpoch && request.subscribedTopicNames === null
+      const assignment = { topicPartitions: [{ topicId: this.#log.topicId, partitions: [...partitions] }] }
+      return { memberEpoch: this.#memberEpoch, assignment: isKnown ? null : assignment }
+    }
+  }
+
+  async #restart(): Promise<void> {
+    this.#note('restart')
+    await this.#end()
+    await this.#start()
+  }
+
+  async #start(): Promise<void> {
+    const { client, join } = this.#world
+    const deliveryTimeoutMs = this.#random.below(2) === 0 ? 300 : 3000
+    const autoCommit = this.#processing === 'transactions' ? false : { everyMs: 1 + this.#random.below(700) }
+    this.#program = {
+      consumer: await join({ topics: [SOURCE], autoCommit }),
+      producer: new Producer(client, { transactionalId: 'copy', deliveryTimeoutMs }),
+      stop: new AbortController(),
+    }
+    void this.#process(this.#program)
+  }
+
+  async #end(): Promise<void> {
+    const { consumer, producer, stop } = this.#program!
+    stop.abort(new Error('stop'))
+    let hasEnded = false
+    void Promise.allSettled([consumer.leave(), producer[Symbol.asyncDispose]()]).then(() => {
+      hasEnded = true
+    })
+    await this.#until(() => hasEnded)
+    assert.ok(hasEnded, 'the program ends')
+  }
+
+  /** The program's loop. After an error it goes on, as a program does that wants to process everything. */
+  async #process(program: Program): Promise<void> {
+    const { consumer, stop } = program
+    const { signal } = stop
+    const isByRecord = this.#random.below(4) === 0
+    while (!signal.aborted) {
+      try {
+        if (isByRecord) await consumer.forEach(async (record) => await this.#handle(program, [record]), { signal })
+        else await consumer.forEachBatch((batch) => this.#handle(program, batch.records()), { signal })
+      } catch (error) {
+        this.#note(`error: ${(error as Error).message}`)
+        await this.#world.time.sleep(50)
+      }
+    }
+  }
+
+  async #handle(program: Program, records: Iterable<{ offset: number; value: Buffer | null }>): Promise<void> {
+    const rows = [...records]
+    const values = rows.map(({ value }) => String(value))
+    this.#note(`got ${rows.map(({ offset }, index) => `${offset}:${values[index]}`).join(' ')}`)
+    this.#isHandling = true
+    if (this.#random.below(3) === 0) await this.#world.time.sleep(this.#random.below(400))
+    if (this.#processing === 'transactions') await this.#copy(program, values)
+    else {
+      this.#mayFail()
+      this.#remembered.push(...values)
+    }
+    this.#isHandling = false
+    this.#note('processed')
+  }
+
+  async #copy({ producer, consumer }: Program, values: readonly string[]): Promise<void> {
+    await producer.transaction(async (transaction) => {
+      // The transaction reports what could not be sent.
+      for (const value of values) transaction.send('t', { partition: 1, value }).catch(() => {})
+      this.#mayFail()
+      await transaction.sendOffsets(consumer)
+      this.#mayFail()
+    })
+  }
+
+  #mayFail(): void {
+    if (this.#strikes(6)) throw new Error('the handler fails')
+  }
+
+  #serveSource(): void {
+    const { broker, time } = this.#world
+    const log = this.#log
+    broker.on(Metadata, () => {
+      const answer = metadataAnswer({ names: ['t'], partitions: 2 })
+      const [copies] = answer.topics
+      const partitions = [{ ...copies!.partitions[0]!, leaderEpoch: log.leaderEpoch }]
+      return { ...answer, topics: [copies!, { ...copies!, name: SOURCE, topicId: log.topicId, partitions }] }
+    })
+    broker.on(Fetch, async ({ topics, maxWaitMs }) => {
+      const { topicId, partitions } = topics[0]!
+      const answer = log.fetch(partitions[0]!, { topicId, batchesMax: 1 + this.#random.below(4) })
+      if (answer.errorCode === 0 && answer.records?.length === 0) await time.sleep(maxWaitMs)
+      return { responses: [{ topicId, partitions: [answer] }] }
+    })
+    broker.on(ListOffsets, ({ topics }) => ({
+      topics: topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex, timestamp }) => {
+          return { partitionIndex, errorCode: 0, offset: timestamp === -1 ? log.endOffset : log.startOffset }
+        }),
+      })),
+    }))
+  }
+
+  #serveOffsets(): void {
+    const { broker } = this.#world
+    const { id } = this.#served
+    broker.on(OffsetFetch, ({ groups }) => {
+      const { topicId } = groups[0]!.topics![0]!
+      const committedOffset = id.offsets.get(KEY) ?? -1
+      const committedLeaderEpoch = id.leaderEpochs.get(KEY) ?? -1
+      const isKnown = topicId === ZERO_UUID || topicId === this.#log.topicId
+      const state = id.state === 'Ongoing' ? 'UNSTABLE_OFFSET_COMMIT' : 'NONE'
+      const error = errorCode(isKnown ? state : 'UNKNOWN_TOPIC_ID')
+      const row = { partitionIndex: 0, committedOffset, committedLeaderEpoch, metadata: '', errorCode: error }
+      return { groups: [{ groupId: 'g', topics: [{ name: SOURCE, topicId, partitions: [row] }] }] }
+    })
+    broker.on(OffsetCommit, ({ topics }) => {
+      const { topicId, partitions } = topics[0]!
+      const { committedOffset, committedLeaderEpoch } = partitions[0]!
+      if (this.#strikes(8)) return this.#hangUp('before OffsetCommit')
+      const fault: ErrorName = this.#strikes(8) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
+      const isKnown = topicId === ZERO_UUID || topicId === this.#log.topicId
+      const error = isKnown ? fault : 'UNKNOWN_TOPIC_ID'
+      if (error === 'NONE') id.storeOffset(KEY, committedOffset, committedLeaderEpoch)
+      this.#note(`commit ${committedOffset} of leader ${committedLeaderEpoch}: ${error}`)
+      if (this.#strikes(8)) return this.#hangUp('after OffsetCommit')
+      const row = { partitionIndex: 0, errorCode: errorCode(error) }
+      return { topics: [{ name: SOURCE, topicId, partitions: [row] }] }
+    })
+  }
+
+  #hangUp(when: string): 'hang-up' {
+    this.#note(`connection lost ${when}`)
+    return 'hang-up'
+  }
+
+  /** Whether a fault happens that has a chance of one in so many. */
+  #strikes(oneIn: number): boolean {
+    return !this.#isCalm && this.#random.below(oneIn) === 0
+  }
+
+  async #until(isDone: () => boolean): Promise<void> {
+    for (let waitedMs = 0; waitedMs < PATIENCE_MS && !isDone(); waitedMs += 100) await this.#world.time.run(100)
+  }
+
+  #note(event: string): void {
+    this.events.push(`${this.#world.time.monotonicMs()} ${event}`)
+  }
+}
+
+function repeated(values: readonly string[]): string[] {
+  return values.filter((value, index) => values.indexOf(value) < index)
+}

@@ -1,0 +1,203 @@
+/**
+ * A scripted broker for tests, on an in-memory network. The test gives a function for each API, which returns a
+ * response, null for no response, or 'hang-up'. The broker decodes and encodes with the protocol package, and records
+ * the requests. FakeLog behaves like a partition, as far as a producer can tell.
+ */
+
+import { seededRandom } from '@ottla/base'
+import { type Connection, MemoryNetwork, type Network } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import {
+  type AnyApi,
+  decodeRequestBody,
+  type ErrorName,
+  encodeResponse,
+  errorCode,
+  Reader,
+  type RequestOf,
+  type ResponseInputOf,
+  readRequestHeader,
+} from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
+import {
+  batchBaseSequence,
+  batchLastSequence,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  readRecords,
+} from '@ottla/protocol/records'
+import { type Client, openClient } from '../client.ts'
+import { FrameReader } from '../frame-reader.ts'
+
+export type Answer<A extends AnyApi> = ResponseInputOf<A> | null | 'hang-up'
+type Handler = { api: AnyApi; answer: (request: unknown, version: number) => unknown }
+
+export interface Asked {
+  readonly name: string
+  readonly version: number
+  readonly value: unknown
+}
+
+export const TOPIC_ID = 'abcdefghijklmnopqrstuA'
+
+export class FakeBroker {
+  readonly asked: Asked[] = []
+  /** Finalized levels by feature name, as connections learn them when they open. */
+  readonly features = new Map<string, number>()
+  readonly #handlers = new Map<number, Handler>()
+  readonly #connections = new Set<Connection>()
+  #stands = false
+  readonly #ranges = new Map<number, readonly [number, number]>()
+
+  static async start(network: Network, port: number): Promise<FakeBroker> {
+    const broker = new FakeBroker()
+    await network.listen({ host: '', port, accept: (connection) => broker.#accept(connection) })
+    broker.on(ApiVersions, () => {
+      const finalizedFeatures = [...broker.features].map(([name, level]) => {
+        return { name, minVersionLevel: level, maxVersionLevel: level }
+      })
+      return { errorCode: 0, apiKeys: broker.#apiKeys(), finalizedFeatures, finalizedFeaturesEpoch: 1 }
+    })
+    return broker
+  }
+
+  /**
+   * Sets the function that answers the API. The first time, the API is also advertised, in the given versions or in
+   * all.
+   */
+  on<A extends AnyApi>(
+    api: A,
+    answer: (request: RequestOf<A>, version: number) => Answer<A> | Promise<Answer<A>>,
+    versions = api.versions,
+  ): void {
+    this.#handlers.set(api.key, { api, answer: answer as Handler['answer'] })
+    this.#ranges.set(api.key, versions)
+  }
+
+  count(api: AnyApi): number {
+    return this.asked.filter(({ name }) => name === api.name).length
+  }
+
+  /** From now on the broker takes requests and does not answer, like a process that hangs. */
+  standStill(): void {
+    this.#stands = true
+    this.#connections.clear()
+  }
+
+  hangUp(): void {
+    for (const connection of this.#connections) connection.destroy()
+    this.#connections.clear()
+  }
+
+  #apiKeys() {
+    return [...this.#ranges].map(([apiKey, [minVersion, maxVersion]]) => ({ apiKey, minVersion, maxVersion }))
+  }
+
+  #accept(connection: Connection): void {
+    if (!this.#stands) this.#connections.add(connection)
+    let turn = Promise.resolve()
+    const onFrame = (frame: Buffer): void => {
+      turn = turn.then(() => this.#answer(connection, frame))
+    }
+    const frames = new FrameReader({ bytesMax: 64 * 1024 * 1024, onFrame })
+    connection.handlers = { onData: (bytes) => frames.push(bytes), onClose: () => this.#connections.delete(connection) }
+  }
+
+  async #answer(connection: Connection, frame: Buffer): Promise<void> {
+    const reader = new Reader(frame)
+    const { apiKey, apiVersion, correlationId } = readRequestHeader(
+      reader,
+      (key) => this.#handlers.get(key)?.api.flexible,
+    )
+    const { api, answer } = this.#handlers.get(apiKey)!
+    const isKnown = apiVersion <= this.#ranges.get(apiKey)![1]
+    const value = isKnown ? decodeRequestBody(api, apiVersion, reader) : null
+    this.asked.push({ name: api.name, version: apiVersion, value })
+    const response = isKnown
+      ? await answer(value, apiVersion)
+      : { errorCode: errorCode('UNSUPPORTED_VERSION'), apiKeys: this.#apiKeys().filter((row) => row.apiKey === apiKey) }
+    if (!this.#connections.has(connection) || response === null) return
+    if (response === 'hang-up') connection.destroy()
+    else
+      connection.write(
+        encodeResponse(api, isKnown ? apiVersion : 0, correlationId, response as ResponseInputOf<AnyApi>),
+      )
+  }
+}
+
+/** A cluster of one broker on `broker:9092`, which leads all partitions of the topic `t`. */
+export async function fakeCluster(options: { partitions?: number } = {}) {
+  const time = new FakeTime()
+  const network = new MemoryNetwork({ timers: time })
+  const broker = await FakeBroker.start(network.join('broker'), 9092)
+  broker.on(Metadata, ({ topics }) =>
+    metadataAnswer({ names: topics?.map(({ name }) => name ?? '') ?? ['t'], partitions: options.partitions ?? 1 }),
+  )
+  broker.on(InitProducerId, () => ({ errorCode: 0, producerId: 7, producerEpoch: 0 }))
+  const ports = { network: network.join('client'), clock: time, timers: time, random: seededRandom(1) }
+  const open = async (): Promise<Client> => await settled(time, openClient({ bootstrap: 'broker:9092', ports }))
+  return { time, network, broker, ports, open }
+}
+
+export function metadataAnswer(options: { names: readonly string[]; partitions: number; error?: ErrorName }) {
+  const code = errorCode(options.error ?? 'NONE')
+  const partitions = Array.from({ length: options.partitions }, (_, partitionIndex) => {
+    return { errorCode: 0, partitionIndex, leaderId: 1, leaderEpoch: 0, replicaNodes: [1], isrNodes: [1] }
+  })
+  const topics = options.names.map((name) => {
+    return {
+      errorCode: name === 't' ? code : errorCode('UNKNOWN_TOPIC_OR_PARTITION'),
+      name,
+      topicId: TOPIC_ID,
+      partitions: name === 't' ? partitions : [],
+    }
+  })
+  return { brokers: [{ nodeId: 1, host: 'broker', port: 9092 }], controllerId: 1, clusterId: 'c', topics }
+}
+
+/** Runs everything that needs no time to pass, or `forMs` of fake time. Throws if the promise is not settled then. */
+export async function settled<T>(time: FakeTime, promise: Promise<T>, forMs = 0): Promise<T> {
+  // The caller gets the error below, after the time has passed.
+  promise.catch(() => undefined)
+  await time.run(forMs)
+  return await time.until(promise, { withinMs: 0 })
+}
+
+/** Checks sequences as Kafka does for idempotent producers, and recognizes duplicates. */
+export class FakeLog {
+  readonly values: string[] = []
+  readonly #known: { first: number; last: number; offset: number }[] = []
+  #epoch = -1
+
+  append(batch: Buffer): { error: ErrorName; baseOffset: number } {
+    const first = batchBaseSequence(batch, 0)
+    const last = batchLastSequence(batch, 0)
+    const epoch = batchProducerEpoch(batch, 0)
+    if (batchProducerId(batch, 0) >= 0) {
+      const again =
+        epoch === this.#epoch ? this.#known.find((one) => one.first === first && one.last === last) : undefined
+      if (again !== undefined) return { error: 'NONE', baseOffset: again.offset }
+      if (epoch < this.#epoch) return { error: 'INVALID_PRODUCER_EPOCH', baseOffset: -1 }
+      const expected = epoch > this.#epoch ? 0 : this.#known.at(-1)!.last + 1
+      // As in Kafka, a producer that the log does not know may begin with any sequence.
+      if (first !== expected && this.#epoch >= 0) return { error: 'OUT_OF_ORDER_SEQUENCE_NUMBER', baseOffset: -1 }
+      if (epoch > this.#epoch) this.#known.length = 0
+      this.#epoch = epoch
+      this.#known.push({ first, last, offset: this.values.length })
+      if (this.#known.length > 5) this.#known.shift()
+    }
+    const baseOffset = this.values.length
+    for (const record of readRecords(batch)) this.values.push(String(record.value))
+    if (this.values.length !== baseOffset + batchRecordCount(batch, 0)) throw new Error('A batch holds what it says')
+    return { error: 'NONE', baseOffset }
+  }
+
+  /** The broker loses the last records, and what it knew of their producer. */
+  forget(records: number): void {
+    this.values.length -= records
+    this.#known.pop()
+  }
+}

@@ -1,0 +1,86 @@
+/** For tests: a schema registry in memory, with the answers of Confluent's. It does not compare schemas; a test says what is refused. */
+import { createHash } from 'node:crypto'
+import type { HttpClient } from '@ottla/base/http'
+import { uuidText } from '@ottla/schemas'
+import type { SchemaReference } from '../registry/registered-schema.ts'
+
+export interface FakeSchema {
+  readonly schema: string
+  readonly schemaType?: string
+  readonly references?: readonly SchemaReference[]
+}
+
+interface Kept extends FakeSchema {
+  readonly id: number
+  readonly guid: string
+}
+
+export interface FakeAnswer {
+  readonly status: number
+  readonly body: object
+}
+
+const UNKNOWN = {
+  subject: { status: 404, body: { error_code: 40401, message: 'Subject not found.' } },
+  version: { status: 404, body: { error_code: 40402, message: 'Version not found.' } },
+  schema: { status: 404, body: { error_code: 40403, message: 'Schema not found' } },
+}
+
+export class FakeRegistry {
+  /** All requests, as `GET /schemas/ids/1`. */
+  readonly asked: string[] = []
+  /** Answers instead of the registry if it returns something. It may throw, as a registry that is away. */
+  intercept: (question: string) => FakeAnswer | null | Promise<FakeAnswer | null> = () => null
+  readonly #schemas: Kept[] = []
+  readonly #subjects = new Map<string, Kept[]>()
+
+  /** The schema's id. The same schema keeps its id in all subjects. */
+  register(subject: string, { schema, schemaType, references }: FakeSchema): number {
+    const text = JSON.stringify([schemaType, schema, references])
+    const guid = uuidText(createHash('md5').update(text).digest())
+    let kept = this.#schemas.find((one) => one.guid === guid)
+    if (kept === undefined) {
+      const type = schemaType === undefined || schemaType === 'AVRO' ? {} : { schemaType }
+      kept = { schema, ...type, ...(references ? { references } : {}), id: this.#schemas.length + 1, guid }
+      this.#schemas.push(kept)
+    }
+    const versions = this.#subjects.get(subject) ?? []
+    if (!versions.includes(kept)) this.#subjects.set(subject, [...versions, kept])
+    return kept.id
+  }
+
+  readonly request: HttpClient = async ({ url, body }) => {
+    const { status, body: answer } = await this.answer(body === undefined ? 'GET' : 'POST', url.pathname, body)
+    return { status, body: JSON.stringify(answer) }
+  }
+
+  /** `path` has no query. */
+  async answer(method: string, path: string, body?: string): Promise<FakeAnswer> {
+    const question = `${method} ${path}`
+    this.asked.push(question)
+    return (await this.intercept(question)) ?? this.#answer(path, body ? (JSON.parse(body) as FakeSchema) : null)
+  }
+
+  #answer(path: string, given: FakeSchema | null): FakeAnswer {
+    const [, first, second = '', third, version] = path.split('/').map(decodeURIComponent)
+    if (first === 'schemas') {
+      const schema = this.#schemas.find(({ id, guid }) => (second === 'ids' ? id === Number(third) : guid === third))
+      return schema === undefined ? UNKNOWN.schema : { status: 200, body: schema }
+    }
+    if (given !== null && third === 'versions') {
+      const id = this.register(second, given)
+      return { status: 200, body: this.#schemas[id - 1]! }
+    }
+    const versions = this.#subjects.get(second)
+    if (versions === undefined) return UNKNOWN.subject
+    const index =
+      given !== null
+        ? versions.findIndex(({ schema }) => schema === given.schema)
+        : version === 'latest'
+          ? versions.length - 1
+          : Number(version) - 1
+    const found = versions[index]
+    if (found === undefined) return given === null ? UNKNOWN.version : UNKNOWN.schema
+    return { status: 200, body: { ...found, subject: second, version: index + 1 } }
+  }
+}

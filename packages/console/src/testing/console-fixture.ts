@@ -1,0 +1,83 @@
+/** For tests: the console without its thread, and requests as a page sends them. */
+
+import type { HttpAnswer } from '@ottla/base/http'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import type { ClusterAddress, ServiceConfig } from '@ottla/service/host'
+import { ServiceRuntime } from '@ottla/service/runtime'
+import { consoleService } from '../service.ts'
+
+export interface Reply {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  readonly text: string
+}
+
+interface Sent {
+  readonly method?: string
+  readonly body?: unknown
+  readonly headers?: Readonly<Record<string, string>>
+  readonly isLocal?: boolean
+  readonly gone?: AbortSignal
+}
+
+export class TestConsole implements AsyncDisposable {
+  readonly #runtime: Promise<ServiceRuntime>
+
+  constructor(
+    bootstrap: string,
+    { settings = {}, ...given }: Partial<ClusterAddress & Pick<ServiceConfig, 'settings'>> = {},
+  ) {
+    const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [], ...given }
+    // This time stands still: a schema registry is never too slow.
+    const time = new FakeTime()
+    const ports = { logger: new MemoryLogger(), traffic: async () => null }
+    this.#runtime = ServiceRuntime.open(
+      consoleService({ clock: time, timers: time }),
+      { name: 'console', settings, cluster },
+      ports,
+    )
+  }
+
+  async answer(path: string, { method, body, headers = {}, isLocal = true, gone }: Sent = {}): Promise<HttpAnswer> {
+    const bytes = body === undefined ? new Uint8Array() : Buffer.from(JSON.stringify(body))
+    const type = body === undefined ? {} : { 'content-type': 'application/json' }
+    const request = {
+      method: method ?? (body === undefined ? 'GET' : 'POST'),
+      url: path,
+      headers: { host: 'localhost:8092', ...type, ...headers },
+      isLocal,
+      body: bytes,
+    }
+    return await (await this.#runtime).answer(request, gone ?? new AbortController().signal)
+  }
+
+  async ask(path: string, sent: Sent = {}): Promise<Reply> {
+    const { status, headers = {}, body } = await this.answer(path, sent)
+    if (typeof body === 'string') return { status, headers, text: body }
+    if (body instanceof Uint8Array) return { status, headers, text: Buffer.from(body).toString() }
+    let text = ''
+    for await (const part of body) text += Buffer.from(part).toString()
+    return { status, headers, text }
+  }
+
+  /** Of the API. Throws if it fails. */
+  async get<T>(path: string, sent: Sent = {}): Promise<T> {
+    const { status, text } = await this.ask(`/api/v1${path}`, sent)
+    if (status >= 400) throw new Error(`${path} is answered with ${status}: ${text}`)
+    return (text === '' ? undefined : JSON.parse(text)) as T
+  }
+
+  async lines<T>(path: string, sent: Sent = {}): Promise<T[]> {
+    const { status, text } = await this.ask(`/api/v1${path}`, sent)
+    if (status >= 400) throw new Error(`${path} is answered with ${status}: ${text}`)
+    return text
+      .trimEnd()
+      .split('\n')
+      .map((line) => JSON.parse(line) as T)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await (await this.#runtime)[Symbol.asyncDispose]()
+  }
+}

@@ -1,0 +1,19 @@
+/** The entry point for records: search, live view, decoding by schema, and masked fields. */
+export { Schemas, type SchemasTime } from '../formats/schemas.ts'
+export { liveLines } from './live-view.ts'
+export { type MaskRules, Masks } from './masks.ts'
+export { NewestRecords } from './newest-records.ts'
+export { patiently } from './read-timeout.ts'
+export { type FilteredRecord, pathOf, RecordFilter } from './record-filter.ts'
+export { RecordReader } from './record-reader.ts'
+export { Search, type SearchOptions } from './search.ts'
+export {
+  cursorLengthMax,
+  cursorOf,
+  fromOf,
+  planFrom,
+  planOf,
+  planOfCursor,
+  type SearchPlan,
+} from './search-ranges.ts'
+export { BEFORE_STABLE, BEHIND_STABLE, type ReadRecord, stableOffsets, transactionOf } from './transactions.ts'

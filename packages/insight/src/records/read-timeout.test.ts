@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { aborted } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { FetchedBatch } from '@ottla/client/consumer'
+import { patiently } from './read-timeout.ts'
+
+test('a reading ends when nothing comes any more, and not while its reader takes its time', async () => {
+  const time = new FakeTime()
+  const batch = {} as FetchedBatch
+  const consumer = {
+    async *batches({ signal }: { signal?: AbortSignal } = {}) {
+      yield batch
+      await aborted(signal!)
+      throw signal!.reason
+    },
+  }
+  const batches = patiently(consumer, { timers: time })
+  assert.equal((await batches.next()).value, batch)
+  time.advance(3_600_000)
+  const next = batches.next()
+  const ended = assert.rejects(next, { name: 'RequestTimeoutError' })
+  await time.settle()
+  time.advance(31_000)
+  await ended
+})

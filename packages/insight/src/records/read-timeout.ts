@@ -1,0 +1,37 @@
+/**
+ * Reads with a bound for the silence of the brokers. A consumer waits as long as it takes for a partition that has lost its leader, or
+ * whose last records were lost with it. A person, and a page that others ask for too, do not.
+ */
+import { systemTimers, type Timers } from '@ottla/base/time'
+import type { AssignedConsumer, FetchedBatch } from '@ottla/client/consumer'
+import { RequestTimeoutError } from '@ottla/client/errors'
+
+/** A leader may be replaced meanwhile. */
+const SILENCE_MS_MAX = 30_000
+
+interface Bounds {
+  readonly signal?: AbortSignal
+  readonly timers?: Pick<Timers, 'after'>
+}
+
+/** The batches of the consumer. Rejects with RequestTimeoutError if none comes for half a minute. */
+export async function* patiently(
+  consumer: Pick<AssignedConsumer, 'batches'>,
+  { signal, timers = systemTimers }: Bounds = {},
+): AsyncGenerator<FetchedBatch, void, void> {
+  const silence = new AbortController()
+  const seconds = SILENCE_MS_MAX / 1_000
+  const text = `No records came for ${seconds} seconds: a partition has no leader, or its broker does not answer`
+  const wait = () => timers.after(SILENCE_MS_MAX, () => silence.abort(new RequestTimeoutError(text)))
+  const signals = signal === undefined ? [silence.signal] : [signal, silence.signal]
+  let waiting = wait()
+  try {
+    for await (const batch of consumer.batches({ signal: AbortSignal.any(signals) })) {
+      waiting.cancel()
+      yield batch
+      waiting = wait()
+    }
+  } finally {
+    waiting.cancel()
+  }
+}

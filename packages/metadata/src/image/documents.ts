@@ -1,0 +1,524 @@
+/**
+ * The documents of the metadata store: their keys, their JSON and their schema versions. `image-builder.ts` makes an image of
+ * them.
+ *
+ *   key                        document (JSON, compact; `v` is the schema version, 1 where nothing else is said)
+ *   cluster                    { v, clusterId }                    written once, by the first broker
+ *   features                   { v: 2, levels: { name: level } }   finalized features
+ *   controller                 { v, broker, listener? }            tied to the controller's lease; its revision is the
+ *                                                                  controller's epoch, compared by each of its commits;
+ *                                                                  listener: the name of the one for other brokers' calls
+ *   brokers/<id>               { v, incarnation, rack, listeners, fenced, epoch, directories?, lostData?,
+ *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly? }
+ *                                                                  epoch null: the revision of this very document
+ *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
+ *                                machine?, cordoned? }
+ *                                                                  the levels that the broker of this incarnation can
+ *                                                                  work at; a document of its own, because controllers of
+ *                                                                  earlier versions write registrations without new fields;
+ *                                                                  controlsAccess: the broker has an authorizer;
+ *                                                                  machine: the same for all brokers of one machine
+ *   data/<id>                  { v, generation, directories: { id: path }, missing?: { id: path } }
+ *                                                                  how new the data of the broker are: `data-generations.ts`
+ *   alive/<id>                 { v, incarnation, stopping }        the broker's session key, from when it is ready to serve;
+ *                                                                  tied to the broker's lease
+ *   silent/<id>/<by>           { v, sign }                         leader <id> does not answer its follower <by>; sign: the
+ *                                                                  revision of the leader's session key; tied to <by>'s lease
+ *   names/<name>               { v, id }                           prevents two topics of one name
+ *   topics/<id>                { v, name, partitions, configs, createdRevision? }    partitions: their number
+ *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
+ *                                                                  consecutive, from index <first> (6 digits) on; v 2
+ *                                                                  while one of them is reassigned: its row goes on
+ *                                                                  [… elr (may be empty), adding, removing]. With a last
+ *                                                                  known ELR it goes on [… adding, removing, [1, last?],
+ *                                                                  others]. `last` is its last member, while there is no
+ *                                                                  leader, and is also appended to elr: earlier versions
+ *                                                                  know only that member, or treat it as eligible. The 1
+ *                                                                  makes them remove crashed brokers from this ELR
+ *   configs/<type>/<name>      { v, values: { key: value } }       type: broker, group, client-metrics, link
+ *   acls/<entry>               { v }                               an entry of an access control list: a JSON list of
+ *                                                                  resource type, pattern type, resource name, principal,
+ *                                                                  host, operation and permission
+ *   scram/<mechanism>/<user>   { v, salt, storedKey, serverKey, iterations }
+ *                                                                  what the user logs in with; the first three are base64
+ *   first-users/<mechanism>/<user>  { v }                         the user was there when a broker was told to add it
+ *   tokens/<id>                { v, owner, requester, renewers, issuedMs, maxMs, expiryMs }
+ *                                                                  a delegation token, without its secret
+ *   quotas/<entity>            { v, values: { quota: limit } }     client quotas; the entity is a JSON list of its types and
+ *                                                                  names; the name null is the default
+ *   producer-ids               { v, next }                         the first id that no broker was given
+ *
+ * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is planned for PARTITIONS_BYTES_MAX bytes,
+ * and never has more than PARTITIONS_BYTES_LIMIT, even after reassignments. Together the documents of a topic hold its
+ * partitions without gaps.
+ *
+ * Several versions: a broker stops when it reads a schema version that it does not know. So a form that earlier versions
+ * cannot read, or would damage when they write the document, gets a new `v`. It is written only when the level of
+ * `ottla.metadata` says that every broker knows it (`features.ts`). A field may be added without a new `v` only if its loss does
+ * no harm: a broker ignores unknown fields, and drops them when it writes the document. It leaves unknown keys alone.
+ *
+ * Crash rule: a topic that does not fit into one commit is written with its partitions documents first and the topic document
+ * last. It is removed in the opposite order. So a topic exists completely or not at all. Partitions documents without a topic,
+ * or beyond its number of partitions, are garbage; the next controller removes them.
+ */
+import { assert } from '@ottla/base'
+import {
+  ACL_OPERATIONS,
+  ACL_PATTERN_TYPES,
+  ACL_PERMISSIONS,
+  ACL_RESOURCE_TYPES,
+  type Acl,
+  QUOTA_ENTITY_TYPES,
+  type QuotaEntity,
+} from '@ottla/protocol'
+import { isScram } from '@ottla/protocol/sasl'
+import {
+  type BrokerDataImage,
+  type BrokerListener,
+  type BrokerRegistration,
+  type ConfigResourceType,
+  isReassigned,
+  NO_LEADER,
+  type PartitionImage,
+  type ScramUser,
+  type SecurityProtocol,
+  type SessionImage,
+  type SupportsImage,
+  scramUserKey,
+  type TokenImage,
+  type Uuid,
+} from './metadata-image.ts'
+
+const SCHEMA_VERSION = 1
+/** Documents of version 1 have the same fields. */
+const FEATURES_SCHEMA_VERSION = 2
+/** For partitions documents in which a partition is reassigned. */
+const MOVING_SCHEMA_VERSION = 2
+export const DOCUMENT_PARTITIONS_MAX = 64
+export const PARTITIONS_BYTES_MAX = 16 * 1024
+/** The limit if partitions get more replicas than their document was planned for. */
+const PARTITIONS_BYTES_LIMIT = 64 * 1024
+/** The limit for one partition. A document that is full of such partitions stays within PARTITIONS_BYTES_LIMIT. */
+export const PARTITION_BYTES_MAX = 1000
+/** The size of a partition's row without its lists: an index, two epochs, brackets and commas. */
+const ROW_BYTES_MAX = 64
+
+/** A document that this version cannot read: written by a later version, or damaged. */
+export class DocumentError extends Error {
+  override readonly name = 'DocumentError'
+}
+
+export const CLUSTER_KEY = 'cluster'
+export const FEATURES_KEY = 'features'
+export const CONTROLLER_KEY = 'controller'
+export const PRODUCER_IDS_KEY = 'producer-ids'
+const ACL_PREFIX = 'acls/'
+const QUOTA_PREFIX = 'quotas/'
+const SCRAM_PREFIX = 'scram/'
+const TOKEN_PREFIX = 'tokens/'
+
+assert(
+  DOCUMENT_PARTITIONS_MAX * (PARTITION_BYTES_MAX + 1) + 64 <= PARTITIONS_BYTES_LIMIT,
+  'A full partitions document fits',
+)
+
+export const brokerKey = (id: number): string => `brokers/${id}`
+export const supportsKey = (id: number): string => `supports/${id}`
+export const brokerDataKey = (id: number): string => `data/${id}`
+export const sessionKey = (id: number): string => `alive/${id}`
+export const silentReportKey = (id: number, by: number): string => `silent/${id}/${by}`
+export const nameKey = (name: string): string => `names/${name}`
+export const topicKey = (id: Uuid): string => `topics/${id}`
+export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
+export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
+
+/** The key is the entry itself, so no entry exists twice. */
+export function aclKey(acl: Acl): string {
+  const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
+  const entry = [resourceType, patternType, resourceName, principal, host, operation, permission]
+  return `${ACL_PREFIX}${JSON.stringify(entry)}`
+}
+
+export const scramKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `${SCRAM_PREFIX}${scramUserKey(user)}`
+
+/** Not a part of the image. */
+export const firstUserKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `first-users/${scramUserKey(user)}`
+
+export const tokenKey = (id: string): string => `${TOKEN_PREFIX}${id}`
+
+export function quotasKey(entity: QuotaEntity): string {
+  const types = QUOTA_ENTITY_TYPES.filter((type) => entity[type] !== undefined)
+  return `${QUOTA_PREFIX}${JSON.stringify(types.map((type) => [type, entity[type]]))}`
+}
+
+/** The number of partitions with this replication factor that fit into a document. */
+export function partitionsPerDocument(replicationFactor: number): number {
+  // Ids of up to 10 digits and a comma; replicas, ISR and eligible leaders double while a reassignment runs.
+  const bytesMax = ROW_BYTES_MAX + replicationFactor * 2 * (11 + 11 + 11)
+  return Math.max(1, Math.min(DOCUMENT_PARTITIONS_MAX, Math.floor(PARTITIONS_BYTES_MAX / bytesMax)))
+}
+
+export interface BrokerDocument extends Omit<BrokerRegistration, 'id' | 'epoch' | 'revision'> {
+  readonly epoch: number | null
+}
+
+export type SessionDocument = Omit<SessionImage, 'revision'>
+
+export interface TopicDocument {
+  readonly name: string
+  readonly partitionCount: number
+  readonly configs: ReadonlyMap<string, string>
+  /** Left out in the first version of the document, whose own revision it is. */
+  readonly createdRevision?: number | undefined
+}
+
+export function encodeCluster(clusterId: string): string {
+  return encode({ clusterId })
+}
+
+export function decodeCluster(text: string): string {
+  return stringOf(decode(CLUSTER_KEY, text)['clusterId'])
+}
+
+export function encodeFeatures(levels: ReadonlyMap<string, number>): string {
+  return encode({ levels: Object.fromEntries(levels) }, FEATURES_SCHEMA_VERSION)
+}
+
+export function decodeFeatures(text: string): ReadonlyMap<string, number> {
+  const { levels } = decode(FEATURES_KEY, text, FEATURES_SCHEMA_VERSION)
+  return new Map(Object.entries(objectOf(levels)).map(([name, level]) => [name, numberOf(level)]))
+}
+
+export function encodeController(brokerId: number, listener?: string): string {
+  return encode({ broker: brokerId, listener })
+}
+
+export function decodeController(text: string): { broker: number; listener: string | null } {
+  const { broker, listener } = decode(CONTROLLER_KEY, text)
+  return { broker: numberOf(broker), listener: listener === undefined ? null : stringOf(listener) }
+}
+
+export function encodeBroker(broker: BrokerDocument): string {
+  const { incarnation, rack, listeners, fenced, epoch, directories, lostData, stoppedUncleanly } = broker
+  const intact = Array.from(lostData ? (broker.intactLogs ?? []) : [], ([topicId, indexes]) => [topicId, [...indexes]])
+  const past = {
+    ...(lostData && { lostData }),
+    ...(intact.length > 0 && { intactLogs: Object.fromEntries(intact) }),
+    ...(stoppedUncleanly === true && { stoppedUncleanly }),
+  }
+  return encode({ incarnation, rack, listeners, fenced, epoch, directories, ...past })
+}
+
+export function decodeBroker(key: string, text: string): BrokerDocument {
+  const fields = decode(key, text)
+  return {
+    incarnation: stringOf(fields['incarnation']),
+    rack: fields['rack'] === null ? null : stringOf(fields['rack']),
+    listeners: arrayOf(fields['listeners']).map(decodeListener),
+    fenced: fields['fenced'] === true,
+    epoch: fields['epoch'] === null ? null : numberOf(fields['epoch']),
+    directories: fields['directories'] === undefined ? [] : arrayOf(fields['directories']).map(stringOf),
+    lostData: fields['lostData'] === true,
+    ...(fields['intactLogs'] !== undefined && { intactLogs: indexesByTopic(fields['intactLogs']) }),
+    ...(fields['stoppedUncleanly'] === true && { stoppedUncleanly: true }),
+  }
+}
+
+function indexesByTopic(value: unknown): ReadonlyMap<Uuid, ReadonlySet<number>> {
+  return new Map(Object.entries(objectOf(value)).map(([id, indexes]) => [id, new Set(arrayOf(indexes).map(numberOf))]))
+}
+
+export function encodeSupports(supports: SupportsImage): string {
+  const { incarnation, ranges, controlsAccess, protection, machine, cordoned = [] } = supports
+  const features = Object.fromEntries(ranges)
+  return encode({
+    incarnation,
+    features,
+    ...(controlsAccess === true && { controlsAccess }),
+    ...(protection && { protection: Object.fromEntries(protection) }),
+    machine,
+    ...(cordoned.length > 0 && { cordoned }),
+  })
+}
+
+export function decodeSupports(key: string, text: string): SupportsImage {
+  const fields = decode(key, text)
+  const ranges = Object.entries(objectOf(fields['features'])).map(([name, range]) => {
+    const [min, max] = arrayOf(range).map(numberOf)
+    return [name, [numberOf(min), numberOf(max)]] as const
+  })
+  const controlsAccess = fields['controlsAccess'] === true
+  const protection = fields['protection']
+  const machine = fields['machine']
+  const cordoned = fields['cordoned']
+  return {
+    incarnation: stringOf(fields['incarnation']),
+    ranges: new Map(ranges),
+    ...(controlsAccess && { controlsAccess }),
+    ...(protection !== undefined && { protection: textsOf(protection) }),
+    ...(machine !== undefined && { machine: stringOf(machine) }),
+    ...(cordoned !== undefined && { cordoned: arrayOf(cordoned).map(stringOf) }),
+  }
+}
+
+function textsOf(value: unknown): ReadonlyMap<string, string> {
+  return new Map(Object.entries(objectOf(value)).map(([name, text]) => [name, stringOf(text)]))
+}
+
+export function encodeBrokerData(data: Omit<BrokerDataImage, 'revision'>): string {
+  const { generation, directories, missing = new Map() } = data
+  const absent = missing.size > 0 && { missing: Object.fromEntries(missing) }
+  return encode({ generation, directories: Object.fromEntries(directories), ...absent })
+}
+
+export function decodeBrokerData(key: string, text: string): Omit<BrokerDataImage, 'revision'> {
+  const { generation, directories, missing } = decode(key, text)
+  const known = { generation: numberOf(generation), directories: textMap(directories) }
+  return missing === undefined ? known : { ...known, missing: textMap(missing) }
+}
+
+export function encodeSession({ incarnation, stopping }: SessionDocument): string {
+  return encode({ incarnation, stopping })
+}
+
+export function decodeSession(key: string, text: string): SessionDocument {
+  const fields = decode(key, text)
+  return { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
+}
+
+/** The revision of the silent broker’s session key, so that the report never concerns a later session. */
+export function encodeSilentReport(sessionRevision: number): string {
+  return encode({ sign: sessionRevision })
+}
+
+export function decodeSilentReport(key: string, text: string): number {
+  return numberOf(decode(key, text)['sign'])
+}
+
+export function encodeName(id: Uuid): string {
+  return encode({ id })
+}
+
+export function encodeTopic(topic: TopicDocument): string {
+  const { name, partitionCount: partitions, createdRevision } = topic
+  return encode({ name, partitions, configs: Object.fromEntries(topic.configs), createdRevision })
+}
+
+export function decodeTopic(key: string, text: string): TopicDocument {
+  const fields = decode(key, text)
+  return {
+    name: stringOf(fields['name']),
+    partitionCount: numberOf(fields['partitions']),
+    configs: textMap(fields['configs']),
+    ...(fields['createdRevision'] !== undefined && { createdRevision: numberOf(fields['createdRevision']) }),
+  }
+}
+
+export function encodePartitions(partitions: readonly PartitionImage[]): string {
+  assert(
+    partitions.length > 0 && partitions.length <= DOCUMENT_PARTITIONS_MAX,
+    'A partitions document holds 1 to 64 partitions',
+  )
+  const version = partitions.some(isReassigned) ? MOVING_SCHEMA_VERSION : SCHEMA_VERSION
+  const text = encode({ partitions: partitions.map(rowOf) }, version)
+  assert(
+    text.length <= PARTITIONS_BYTES_LIMIT,
+    `A partitions document has ${text.length} bytes of at most ${PARTITIONS_BYTES_LIMIT}`,
+  )
+  return text
+}
+
+function rowOf(partition: PartitionImage): readonly unknown[] {
+  const { replicas, isr, leader, leaderEpoch, partitionEpoch, elr, lastKnownElr } = partition
+  const row = [replicas, isr, leader, leaderEpoch, partitionEpoch]
+  const moving = [partition.addingReplicas ?? [], partition.removingReplicas ?? []]
+  if (lastKnownElr !== undefined) {
+    const last = leader === NO_LEADER ? lastKnownElr.slice(-1) : []
+    const others = lastKnownElr.filter((id) => !last.includes(id))
+    return [...row, [...(elr ?? []), ...last], ...moving, [1, ...last], others]
+  }
+  if (isReassigned(partition)) return [...row, elr ?? [], ...moving]
+  return elr === undefined ? row : [...row, elr]
+}
+
+/** The largest size of a partition with these replicas: each may also be in the ISR or ELR, and be added or removed. */
+export function partitionBytesMax(replicas: readonly number[]): number {
+  return ROW_BYTES_MAX + 3 * JSON.stringify(replicas).length
+}
+
+export function decodePartitions(key: string, text: string, first: number): PartitionImage[] {
+  return arrayOf(decode(key, text, MOVING_SCHEMA_VERSION)['partitions']).map((row, i) =>
+    decodePartition(arrayOf(row), first + i),
+  )
+}
+
+export function encodeConfig(values: ReadonlyMap<string, string>): string {
+  return encode({ values: Object.fromEntries(values) })
+}
+
+export function decodeConfig(key: string, text: string): ReadonlyMap<string, string> {
+  return textMap(decode(key, text)['values'])
+}
+
+export function encodeAcl(): string {
+  return encode({})
+}
+
+export function decodeAcl(key: string, text: string): Acl {
+  decode(key, text)
+  const entry = arrayOf(JSON.parse(key.slice(ACL_PREFIX.length))).map(stringOf)
+  const [resourceType, patternType, resourceName = '', principal = '', host = '', operation, permission] = entry
+  return {
+    resourceType: nameIn(ACL_RESOURCE_TYPES, resourceType),
+    patternType: nameIn(ACL_PATTERN_TYPES, patternType),
+    resourceName,
+    principal,
+    host,
+    operation: nameIn(ACL_OPERATIONS, operation),
+    permission: nameIn(ACL_PERMISSIONS, permission),
+  }
+}
+
+export function encodeScramUser({ salt, storedKey, serverKey, iterations }: ScramUser): string {
+  return encode({ salt, storedKey, serverKey, iterations })
+}
+
+export function encodeFirstUser(): string {
+  return encode({})
+}
+
+export function decodeScramUser(key: string, text: string): ScramUser {
+  const fields = decode(key, text)
+  const [, mechanism = '', user = ''] = /^scram\/([^/]+)\/(.*)$/s.exec(key) ?? []
+  if (!isScram(mechanism)) throw malformed('a SCRAM mechanism', mechanism)
+  const [salt, storedKey, serverKey] = ['salt', 'storedKey', 'serverKey'].map((name) => stringOf(fields[name]))
+  const iterations = numberOf(fields['iterations'])
+  return { user, mechanism, salt: salt!, storedKey: storedKey!, serverKey: serverKey!, iterations }
+}
+
+export function encodeToken({ id: _, ...fields }: TokenImage): string {
+  return encode(fields)
+}
+
+export function decodeToken(key: string, text: string): TokenImage {
+  const fields = decode(key, text)
+  const [issuedMs, maxMs, expiryMs] = ['issuedMs', 'maxMs', 'expiryMs'].map((name) => numberOf(fields[name]))
+  return {
+    id: key.slice(TOKEN_PREFIX.length),
+    owner: stringOf(fields['owner']),
+    requester: stringOf(fields['requester']),
+    renewers: arrayOf(fields['renewers']).map(stringOf),
+    issuedMs: issuedMs!,
+    maxMs: maxMs!,
+    expiryMs: expiryMs!,
+  }
+}
+
+export function encodeQuotas(values: ReadonlyMap<string, number>): string {
+  return encode({ values: Object.fromEntries(values) })
+}
+
+export function decodeQuotas(key: string, text: string): { entity: QuotaEntity; values: ReadonlyMap<string, number> } {
+  const parts = arrayOf(JSON.parse(key.slice(QUOTA_PREFIX.length))).map((part) => {
+    const [type, name] = arrayOf(part)
+    return [stringOf(type), name === null ? null : stringOf(name)] as const
+  })
+  const values = Object.entries(objectOf(decode(key, text)['values'])).map(
+    ([name, limit]) => [name, Number(limit)] as const,
+  )
+  return { entity: Object.fromEntries(parts), values: new Map(values) }
+}
+
+export function encodeProducerIds(next: number): string {
+  return encode({ next })
+}
+
+export function decodeProducerIds(text: string): number {
+  return numberOf(decode(PRODUCER_IDS_KEY, text)['next'])
+}
+
+function decodePartition(row: readonly unknown[], index: number): PartitionImage {
+  const [replicas, isr, leader, leaderEpoch, partitionEpoch, ...others] = row
+  const lists = others.map((list) => arrayOf(list).map(numberOf))
+  const [eligible = [], addingReplicas = [], removingReplicas = [], [, ...last] = [], doubted = []] = lists
+  const elr = eligible.filter((id) => !last.includes(id))
+  const lastKnownElr = [...doubted, ...last]
+  return {
+    index,
+    replicas: arrayOf(replicas).map(numberOf),
+    isr: arrayOf(isr).map(numberOf),
+    leader: numberOf(leader),
+    leaderEpoch: numberOf(leaderEpoch),
+    partitionEpoch: numberOf(partitionEpoch),
+    ...(elr.length > 0 && { elr }),
+    ...(lastKnownElr.length > 0 && { lastKnownElr }),
+    ...(addingReplicas.length > 0 && { addingReplicas }),
+    ...(removingReplicas.length > 0 && { removingReplicas }),
+  }
+}
+
+function decodeListener(value: unknown): BrokerListener {
+  const fields = objectOf(value)
+  return {
+    name: stringOf(fields['name']),
+    host: stringOf(fields['host']),
+    port: numberOf(fields['port']),
+    securityProtocol: stringOf(fields['securityProtocol']) as SecurityProtocol,
+  }
+}
+
+type Fields = { readonly [name: string]: unknown }
+
+function encode(fields: Fields, version = SCHEMA_VERSION): string {
+  return JSON.stringify({ v: version, ...fields })
+}
+
+function decode(key: string, text: string, versionMax = SCHEMA_VERSION): Fields {
+  let fields: Fields
+  try {
+    fields = objectOf(JSON.parse(text))
+  } catch (cause) {
+    throw new DocumentError(`Cannot read metadata document "${key}": it is damaged`, { cause })
+  }
+  const version = fields['v']
+  if (!Number.isInteger(version) || Number(version) < 1 || Number(version) > versionMax) {
+    throw new DocumentError(
+      `Cannot read metadata document "${key}": schema version ${String(version)}, this version of Ottla knows ` +
+        `${versionMax === 1 ? '1 only' : `1 to ${versionMax}`}: start a later one`,
+    )
+  }
+  return fields
+}
+
+function textMap(value: unknown): ReadonlyMap<string, string> {
+  return new Map(Object.entries(objectOf(value)).map(([name, text]) => [name, stringOf(text)]))
+}
+
+function objectOf(value: unknown): Fields {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw malformed('an object', value)
+  return value as Fields
+}
+
+function arrayOf(value: unknown): readonly unknown[] {
+  if (!Array.isArray(value)) throw malformed('a list', value)
+  return value
+}
+
+function stringOf(value: unknown): string {
+  if (typeof value !== 'string') throw malformed('a text', value)
+  return value
+}
+
+function nameIn<Name extends string>(table: { readonly [name in Name]: number }, value: string | undefined): Name {
+  if (value === undefined || !Object.hasOwn(table, value)) throw malformed(Object.keys(table).join(', '), value)
+  return value as Name
+}
+
+function numberOf(value: unknown): number {
+  if (!Number.isSafeInteger(value)) throw malformed('a whole number', value)
+  return value as number
+}
+
+function malformed(expected: string, value: unknown): DocumentError {
+  return new DocumentError(`Cannot read a metadata document: expected ${expected}, found ${JSON.stringify(value)}`)
+}

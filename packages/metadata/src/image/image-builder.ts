@@ -1,0 +1,269 @@
+/**
+ * Makes images from documents. Pure. `applyRevision` makes every image, both from a snapshot at the start and from each
+ * revision of the watch. The plans in `controller/` write the documents.
+ */
+import { assert, LayeredMap } from '@ottla/base'
+import type { Change, Snapshot } from '../store/metadata-store.ts'
+import * as documents from './documents.ts'
+import {
+  type BrokerDataImage,
+  type BrokerRegistration,
+  type ConfigImage,
+  emptyImage,
+  isInternalTopic,
+  type MetadataImage,
+  NO_CONTROLLER,
+  type PartitionImage,
+  type PartitionsDocument,
+  type QuotasImage,
+  type SessionImage,
+  type SilentReport,
+  type TopicImage,
+  type Uuid,
+} from './metadata-image.ts'
+
+/** The image of everything that a store holds. */
+export function imageOf(snapshot: Snapshot): MetadataImage {
+  return applyRevision(emptyImage, snapshot.revision, snapshot.entries)
+}
+
+/**
+ * The image after `changes`, which belong to the revisions after the image's up to `revision`. Throws DocumentError for a
+ * document of a later version, because this broker must not act on a document that it cannot read.
+ */
+export function applyRevision(image: MetadataImage, revision: number, changes: readonly Change[]): MetadataImage {
+  assert(revision >= image.revision, `Cannot apply revision ${revision} to an image of revision ${image.revision}`)
+  const draft = new Draft(image)
+  for (const change of changes) draft.apply(change)
+  return draft.finish(revision)
+}
+
+type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+
+/** Copies each map of the image on its first change. `finish` puts the topics together from all their documents. */
+class Draft {
+  readonly #before: MetadataImage
+  readonly #image: Mutable<MetadataImage>
+  readonly #topicDocuments = new Map<Uuid, { document: documents.TopicDocument; revision: number } | null>()
+  readonly #changedPartitions = new Set<Uuid>()
+
+  constructor(before: MetadataImage) {
+    this.#before = before
+    this.#image = { ...before }
+  }
+
+  apply(change: Change): void {
+    const [kind, id = '', rest] = change.key.split('/', 3)
+    switch (kind) {
+      case documents.CLUSTER_KEY:
+        this.#image.clusterId = change.value === null ? '' : documents.decodeCluster(change.value)
+        return
+      case documents.FEATURES_KEY:
+        this.#image.features = featuresOf(change)
+        return
+      case documents.CONTROLLER_KEY:
+        Object.assign(this.#image, controllerOf(change))
+        return
+      case documents.PRODUCER_IDS_KEY:
+        this.#image.producerIds = {
+          next: change.value === null ? 0 : documents.decodeProducerIds(change.value),
+          revision: change.value === null ? 0 : change.revision,
+        }
+        return
+      case 'brokers':
+        set(this.#writable('brokers'), Number(id), brokerOf(change, Number(id)))
+        return
+      case 'supports':
+        set(
+          this.#writable('supports'),
+          Number(id),
+          change.value === null ? null : documents.decodeSupports(change.key, change.value),
+        )
+        return
+      case 'data':
+        set(this.#writable('brokerData'), Number(id), brokerDataOf(change))
+        return
+      case 'alive':
+        set(this.#writable('sessions'), Number(id), sessionOf(change))
+        return
+      case 'silent':
+        set(this.#writable('silentReports'), change.key, silentReportOf(change))
+        return
+      case 'topics':
+        this.#topicDocuments.set(id, topicDocumentOf(change))
+        return
+      case 'partitions':
+        this.#applyPartitions(id, Number(rest), change)
+        return
+      case 'configs':
+        // The name starts after the second slash. The name of a group may contain slashes.
+        set(this.#writable('configs'), change.key.slice('configs/'.length), configOf(change))
+        return
+      case 'acls':
+        set(
+          this.#writable('acls'),
+          change.key,
+          change.value === null ? null : documents.decodeAcl(change.key, change.value),
+        )
+        return
+      case 'scram':
+        set(
+          this.#writable('scramUsers'),
+          change.key.slice('scram/'.length),
+          change.value === null ? null : documents.decodeScramUser(change.key, change.value),
+        )
+        return
+      case 'tokens':
+        set(
+          this.#writable('tokens'),
+          id,
+          change.value === null ? null : documents.decodeToken(change.key, change.value),
+        )
+        return
+      case 'quotas':
+        set(this.#writable('quotas'), change.key, quotasOf(change))
+        return
+      default:
+        // `names/…` only prevents duplicate names, and a later version may have more keys. The image includes neither.
+        return
+    }
+  }
+
+  finish(revision: number): MetadataImage {
+    const touched = new Set([...this.#topicDocuments.keys(), ...this.#changedPartitions])
+    for (const id of touched) this.#putTogether(id)
+    this.#image.revision = revision
+    return this.#image
+  }
+
+  #applyPartitions(id: Uuid, first: number, change: Change): void {
+    const others = (this.#image.partitionsDocuments.get(id) ?? []).filter((document) => document.first !== first)
+    if (change.value !== null) {
+      const partitions = documents.decodePartitions(change.key, change.value, first)
+      others.push({ first, revision: change.revision, partitions })
+      others.sort((a, b) => a.first - b.first)
+    }
+    set(this.#writable('partitionsDocuments'), id, others.length === 0 ? null : others)
+    this.#changedPartitions.add(id)
+  }
+
+  #putTogether(id: Uuid): void {
+    const before = this.#image.topicsById.get(id)
+    const topic = this.#topicOf(id, before)
+    if (topic === before) return
+    set(this.#writable('topicsById'), id, topic ?? null)
+    const byName = this.#writable('topicsByName')
+    // The name may already belong to a new topic, if one revision deletes a topic and creates another one.
+    if (before !== undefined && byName.get(before.name)?.id === id) byName.delete(before.name)
+    if (topic !== undefined) byName.set(topic.name, topic)
+  }
+
+  #topicOf(id: Uuid, before: TopicImage | undefined): TopicImage | undefined {
+    const changed = this.#topicDocuments.get(id)
+    if (changed === null || (changed === undefined && before === undefined)) return undefined
+    const count = changed?.document.partitionCount ?? before!.partitions.length
+    const partitionsDocuments = this.#image.partitionsDocuments.get(id) ?? []
+    const partitions =
+      this.#changedPartitions.has(id) || before?.partitions.length !== count
+        ? joinPartitions(partitionsDocuments, { id, count })
+        : before.partitions
+    if (changed === undefined) return { ...before!, partitions }
+    const { name, configs, createdRevision } = changed.document
+    const topic = { id, name, internal: isInternalTopic(name), configs, partitions, revision: changed.revision }
+    return createdRevision === undefined ? topic : { ...topic, createdRevision }
+  }
+
+  #writable<
+    K extends
+      | 'brokers'
+      | 'supports'
+      | 'brokerData'
+      | 'sessions'
+      | 'silentReports'
+      | 'topicsById'
+      | 'topicsByName'
+      | 'configs'
+      | 'acls'
+      | 'quotas'
+      | 'scramUsers'
+      | 'tokens'
+      | 'partitionsDocuments',
+  >(name: K): WritableMap<K> {
+    if (this.#image[name] === this.#before[name]) {
+      this.#image[name] = LayeredMap.copyOf(this.#before[name] as ReadonlyMap<never, never>) as MetadataImage[K]
+    }
+    return this.#image[name] as unknown as WritableMap<K>
+  }
+}
+
+type WritableMap<K extends keyof MetadataImage> =
+  MetadataImage[K] extends ReadonlyMap<infer Key, infer Value extends object> ? LayeredMap<Key, Value> : never
+
+function set<Key, Value extends object>(map: LayeredMap<Key, Value>, key: Key, value: Value | null): void {
+  if (value === null) map.delete(key)
+  else map.set(key, value)
+}
+
+/** The first `count` partitions. Later ones belong to an unfinished growth of the topic. */
+function joinPartitions(
+  partitionsDocuments: readonly PartitionsDocument[],
+  topic: { id: Uuid; count: number },
+): readonly PartitionImage[] {
+  const partitions: PartitionImage[] = []
+  for (const document of partitionsDocuments) {
+    if (document.first >= topic.count) break
+    assert(document.first === partitions.length, `Topic ${topic.id}: no document holds partition ${partitions.length}`)
+    for (const partition of document.partitions) partitions.push(partition)
+  }
+  assert(partitions.length >= topic.count, `Topic ${topic.id}: ${partitions.length} of ${topic.count} partitions`)
+  partitions.length = topic.count
+  return partitions
+}
+
+function controllerOf(change: Change): Pick<MetadataImage, 'controllerId' | 'controllerEpoch' | 'controllerListener'> {
+  if (change.value === null) return { controllerId: NO_CONTROLLER, controllerEpoch: 0, controllerListener: null }
+  const { broker, listener } = documents.decodeController(change.value)
+  return { controllerId: broker, controllerEpoch: change.revision, controllerListener: listener }
+}
+
+function featuresOf(change: Change): MetadataImage['features'] {
+  if (change.value === null) return emptyImage.features
+  return { levels: documents.decodeFeatures(change.value), epoch: change.revision }
+}
+
+function brokerOf(change: Change, id: number): BrokerRegistration | null {
+  if (change.value === null) return null
+  const { epoch, ...fields } = documents.decodeBroker(change.key, change.value)
+  return { id, ...fields, epoch: epoch ?? change.revision, revision: change.revision }
+}
+
+function brokerDataOf(change: Change): BrokerDataImage | null {
+  if (change.value === null) return null
+  return { ...documents.decodeBrokerData(change.key, change.value), revision: change.revision }
+}
+
+function sessionOf(change: Change): SessionImage | null {
+  if (change.value === null) return null
+  return { ...documents.decodeSession(change.key, change.value), revision: change.revision }
+}
+
+function silentReportOf(change: Change): SilentReport | null {
+  if (change.value === null) return null
+  return { sessionRevision: documents.decodeSilentReport(change.key, change.value), revision: change.revision }
+}
+
+function topicDocumentOf(change: Change): { document: documents.TopicDocument; revision: number } | null {
+  if (change.value === null) return null
+  return { document: documents.decodeTopic(change.key, change.value), revision: change.revision }
+}
+
+function quotasOf(change: Change): QuotasImage | null {
+  return change.value === null
+    ? null
+    : { ...documents.decodeQuotas(change.key, change.value), revision: change.revision }
+}
+
+function configOf(change: Change): ConfigImage | null {
+  if (change.value === null) return null
+  return { values: documents.decodeConfig(change.key, change.value), revision: change.revision }
+}

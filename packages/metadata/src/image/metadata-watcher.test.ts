@@ -1,0 +1,91 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryStore } from '../store/memory/memory-store.ts'
+import type { WatchEvent } from '../store/metadata-store.ts'
+import type { MetadataImage } from './metadata-image.ts'
+import { MetadataWatcher, WatcherClosed } from './metadata-watcher.ts'
+
+const put = (key: string, value: string) => ({ ifRevision: [], puts: [{ key, value }], deletes: [] })
+const cluster = (id: string) => put('cluster', JSON.stringify({ v: 1, clusterId: id }))
+const fail = (error: unknown): void => assert.fail(String(error))
+
+test('images come one after the other, the first before open resolves', async () => {
+  await using store = new MemoryStore()
+  await store.commit(cluster('one'))
+  const seen: string[] = []
+  const onImage = (image: MetadataImage) => void seen.push(image.clusterId)
+  await using watcher = await MetadataWatcher.open({ store, onImage, onFailure: fail })
+  assert.deepEqual(seen, ['one'])
+  await store.commit(cluster('two'))
+  await store.commit(cluster('three'))
+  const image = await watcher.reached(3)
+  assert.deepEqual([seen, image.clusterId, watcher.image], [['one', 'two', 'three'], 'three', image])
+})
+
+test('a watcher that fell behind the history reads everything again', async () => {
+  await using store = new MemoryStore({ historyRevisionsMax: 1 })
+  await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
+  for (const id of ['one', 'two', 'three']) await store.commit(cluster(id))
+  await store.commit(
+    put('brokers/1', '{"v":1,"incarnation":"i","rack":null,"listeners":[],"fenced":false,"epoch":null}'),
+  )
+  const image = await watcher.reached(4)
+  assert.deepEqual([image.clusterId, image.brokers.get(1)!.epoch], ['three', 4])
+})
+
+/** Its first watch tells of a revision without what was changed, and breaks off. */
+class TornStore extends MemoryStore {
+  #isTorn = false
+
+  override async *watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    if (this.#isTorn) return yield* super.watch(after, options)
+    this.#isTorn = true
+    for await (const event of super.watch(after, options)) {
+      if (event.type === 'revision') yield { ...event, changes: [] }
+      yield { type: 'compacted' }
+      return
+    }
+  }
+}
+
+test('what a broken watch left out is there once all is read again, though nothing was written since', async () => {
+  await using store = new TornStore()
+  await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
+  await store.commit(cluster('one'))
+  const image = await watcher.until(({ clusterId }) => clusterId === 'one')
+  assert.equal(image.revision, 1)
+})
+
+test('what cannot be read is a failure, and ends all waits', async () => {
+  await using store = new MemoryStore()
+  const failures: unknown[] = []
+  await using watcher = await MetadataWatcher.open({
+    store,
+    onImage: () => undefined,
+    onFailure: (error) => failures.push(error),
+  })
+  const waiting = assert.rejects(watcher.reached(9), WatcherClosed)
+  await store.commit(put('cluster', '{"v":99}'))
+  await waiting
+  assert.match(String(failures[0]), /schema version 99/)
+})
+
+test('waits end when the watcher is disposed', async () => {
+  await using store = new MemoryStore()
+  const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
+  const waiting = assert.rejects(watcher.reached(9), WatcherClosed)
+  await watcher[Symbol.asyncDispose]()
+  await waiting
+  await assert.rejects(watcher.reached(9), WatcherClosed)
+})
+
+test('a caller that waits for an image may end the wait', async () => {
+  await using store = new MemoryStore()
+  await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
+  const stop = new AbortController()
+  const waiting = assert.rejects(watcher.reached(9, stop), WatcherClosed)
+  stop.abort()
+  await waiting
+  await assert.rejects(watcher.reached(9, stop), WatcherClosed)
+  assert.equal(watcher.isClosed, false)
+})

@@ -1,0 +1,157 @@
+/**
+ * This broker's view of the metadata: reads the store once, then watches its revisions, and publishes each new image in order.
+ * Reads everything again when the history of the store no longer reaches back to the last image.
+ */
+import { assert, type Deferred, deferred } from '@ottla/base'
+import { type MetadataStore, type Snapshot, StoreUnavailable } from '../store/metadata-store.ts'
+import { applyRevision, imageOf } from './image-builder.ts'
+import type { MetadataImage, Uuid } from './metadata-image.ts'
+
+export interface MetadataWatcherOptions {
+  readonly store: MetadataStore
+  /** Called with the first image by `open`, then with each later image. It is synchronous, so that no part sees half a change. */
+  readonly onImage: (image: MetadataImage) => void
+  /** The watcher cannot continue: a document of a later version, a broken store, or an error thrown by `onImage`. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** Rejects the waits for an image when the broker stops, or when the caller ends its wait. */
+export class WatcherClosed extends Error {
+  override readonly name = 'WatcherClosed'
+}
+
+export interface WaitOptions {
+  /** Ends the wait. No image comes while the store cannot be reached. */
+  readonly signal?: AbortSignal
+}
+
+interface Waiter {
+  readonly isReady: (image: MetadataImage) => boolean
+  readonly done: Deferred<MetadataImage>
+}
+
+/** More is a bug: a part that waits on behalf of clients limits the number of its waits. */
+export const IMAGE_WAITERS_MAX = 10_000
+
+export class MetadataWatcher implements AsyncDisposable {
+  readonly #options: MetadataWatcherOptions
+  readonly #stop = new AbortController()
+  #image: MetadataImage
+  #waiters: Waiter[] = []
+  readonly #seenSessions = new Map<number, Uuid>()
+  #running: Promise<void> = Promise.resolve()
+
+  private constructor(options: MetadataWatcherOptions, image: MetadataImage) {
+    this.#options = options
+    this.#image = image
+  }
+
+  static async open(options: MetadataWatcherOptions): Promise<MetadataWatcher> {
+    const watcher = new MetadataWatcher(options, imageOf(await options.store.read('')))
+    watcher.#noteSessions()
+    options.onImage(watcher.#image)
+    watcher.#running = watcher.#watch()
+    return watcher
+  }
+
+  /** The newest image that was published. */
+  get image(): MetadataImage {
+    return this.#image
+  }
+
+  /** The incarnation of each broker's last session that an image showed, by broker id. The session may have ended. */
+  get seenSessions(): ReadonlyMap<number, Uuid> {
+    return this.#seenSessions
+  }
+
+  /** No more images come: the broker stops, or `onFailure` was called. */
+  get isClosed(): boolean {
+    return this.#stop.signal.aborted
+  }
+
+  /** Resolves once an image with at least this revision is published. */
+  reached(revision: number, options: WaitOptions = {}): Promise<MetadataImage> {
+    return this.until((image) => image.revision >= revision, options)
+  }
+
+  /** Resolves with the present image or the first later one for which `isReady` is true. Rejects with WatcherClosed. */
+  async until(isReady: (image: MetadataImage) => boolean, { signal }: WaitOptions = {}): Promise<MetadataImage> {
+    if (isReady(this.#image)) return this.#image
+    if (this.#stop.signal.aborted || signal?.aborted) throw new WatcherClosed('The broker is stopping')
+    assert(this.#waiters.length < IMAGE_WAITERS_MAX, `At most ${IMAGE_WAITERS_MAX} wait for an image`)
+    const waiter = { isReady, done: deferred<MetadataImage>() }
+    this.#waiters.push(waiter)
+    const leave = (): void => this.#endWait(waiter)
+    signal?.addEventListener('abort', leave, { once: true })
+    try {
+      return await waiter.done.promise
+    } finally {
+      signal?.removeEventListener('abort', leave)
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#close()
+    await this.#running
+  }
+
+  async #watch(): Promise<void> {
+    try {
+      while (!this.#stop.signal.aborted) {
+        const outcome = await this.#watchUntilCompacted()
+        if (outcome === 'ended') return this.#close()
+        const snapshot = await this.#readAnew()
+        if (snapshot !== null) this.#publish(imageOf(snapshot))
+      }
+    } catch (error) {
+      this.#close()
+      this.#options.onFailure(error)
+    }
+  }
+
+  /** Null if the store does not answer. The next watch then ends with `compacted` again, and this is tried again. */
+  async #readAnew(): Promise<Snapshot | null> {
+    try {
+      return await this.#options.store.read('', { signal: this.#stop.signal })
+    } catch (error) {
+      if (error instanceof StoreUnavailable || this.#stop.signal.aborted) return null
+      throw error
+    }
+  }
+
+  async #watchUntilCompacted(): Promise<'compacted' | 'ended'> {
+    const { store } = this.#options
+    for await (const event of store.watch(this.#image.revision, { signal: this.#stop.signal })) {
+      if (event.type === 'compacted') return 'compacted'
+      this.#publish(applyRevision(this.#image, event.revision, event.changes))
+    }
+    return 'ended'
+  }
+
+  /** Also publishes an image of the same revision: a new read may contain what an interrupted watch has left out. */
+  #publish(image: MetadataImage): void {
+    if (this.#stop.signal.aborted || image.revision < this.#image.revision) return
+    this.#image = image
+    this.#noteSessions()
+    this.#options.onImage(image)
+    const byReadiness = Map.groupBy(this.#waiters, (waiter) => waiter.isReady(image))
+    this.#waiters = byReadiness.get(false) ?? []
+    for (const waiter of byReadiness.get(true) ?? []) waiter.done.resolve(image)
+  }
+
+  #endWait(waiter: Waiter): void {
+    this.#waiters = this.#waiters.filter((other) => other !== waiter)
+    waiter.done.reject(new WatcherClosed('The wait for an image was ended'))
+  }
+
+  #noteSessions(): void {
+    for (const [id, { incarnation }] of this.#image.sessions) this.#seenSessions.set(id, incarnation)
+  }
+
+  #close(): void {
+    this.#stop.abort()
+    const waiters = this.#waiters
+    this.#waiters = []
+    for (const waiter of waiters) waiter.done.reject(new WatcherClosed('The broker is stopping'))
+  }
+}

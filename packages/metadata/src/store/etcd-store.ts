@@ -1,0 +1,345 @@
+/**
+ * The metadata store of a cluster: an etcd of version 3.4 or later. Owns the keys below its prefix, and translates each call
+ * of the port into requests to etcd; the parts are in `etcd/`.
+ *
+ *   <prefix>/<key>           one document
+ *   <prefix>/~leases/<id>    one lease, tied to itself; its revision is the lease's epoch
+ *   <prefix>/~mark           written when a new revision is needed and nothing else is put
+ *
+ * Rules, learned from incidents of other etcd users (ARCHITECTURE.md, decision 6):
+ * - A commit is one transaction that compares revisions, with at most 128 operations and 1.5 MiB. It is sent once. Without
+ *   an answer its outcome is `unknown`.
+ * - Reads are linearizable. All pages of a read have the revision of the first page.
+ * - A watch continues after the last revision that it showed, at any member. The store also asks for the newest revision
+ *   regularly, to find a watch that is silent (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last
+ *   revision, the watch reads everything again: etcd drops the removals of that revision.
+ * - The store refuses an etcd whose revision went back (`etcd/revisions.ts`), and logs etcd's alarms (`store/etcd/permanent-errors.ts`).
+ */
+
+import { assert } from '@ottla/base'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import type { BackgroundThreads } from '@ottla/base/threads'
+import { type Clock, pause, type Timers } from '@ottla/base/time'
+import { CANNOT_COMPACT, checkAccess, isForbidden } from './etcd/etcd-access.ts'
+import { type ChannelOptions, EtcdChannel } from './etcd/etcd-channel.ts'
+import { EtcdError } from './etcd/etcd-errors.ts'
+import * as api from './etcd/etcd-messages.ts'
+import { isCompacted, REQUEST_MS_MAX, Requests } from './etcd/etcd-requests.ts'
+import { type GuardedWatchOptions, guardedWatch } from './etcd/guarded-watch.ts'
+import { Leases } from './etcd/leases.ts'
+import { Refusals } from './etcd/permanent-errors.ts'
+import { Level } from './etcd/revisions.ts'
+import {
+  assertCommittable,
+  type CommitOutcome,
+  type CommitRequest,
+  KEY_END,
+  type Lease,
+  type MetadataStore,
+  type Snapshot,
+  StoreBroken,
+  type StoreEntry,
+  StoreUnavailable,
+  type WatchEvent,
+} from './metadata-store.ts'
+
+export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tls' | 'account'> {
+  /** Without '/' at its end. */
+  readonly prefix: string
+  /** Whether this store compacts etcd's history. The watches of other programs may need that history. */
+  readonly compacts: boolean
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly backgroundThreads: BackgroundThreads
+  readonly logger: Logger
+}
+
+/** The time limit for revoking a lease. A lease that is not revoked expires. */
+const REVOKE_MS_MAX = 2_000
+const PAGE_ENTRIES = 500
+/** A read whose revision was compacted away between two pages starts over. */
+const READ_ATTEMPTS_MAX = 5
+/** The pause before a watch is opened again. */
+const RETRY_MS = 250
+const MS_PER_SECOND = 1000
+
+const LEASES = '~leases'
+const MARK = '~mark'
+
+/** Connects, and checks etcd's version and the account's rights. Rejects with StoreUnavailable or StoreBroken. */
+export async function openEtcdStore(options: EtcdStoreOptions): Promise<EtcdStore> {
+  const store = new EtcdStore(options, await EtcdChannel.open(options))
+  try {
+    await store.check()
+    return store
+  } catch (error) {
+    await store[Symbol.asyncDispose]()
+    throw explained(error)
+  }
+}
+
+export class EtcdStore implements MetadataStore {
+  readonly isShared = true
+  readonly #options: EtcdStoreOptions
+  readonly #channel: EtcdChannel
+  readonly #root: string
+  readonly #requests: Requests
+  readonly #leases: Leases
+  readonly #refusals: Refusals
+  readonly #disposed = new AbortController()
+  #compactedBefore = 0
+  #watchingAlarms: Promise<void> = Promise.resolve()
+
+  constructor(options: EtcdStoreOptions, channel: EtcdChannel) {
+    const { addresses, tls, account, clock, timers, backgroundThreads, logger } = options
+    this.#options = options
+    this.#channel = channel
+    this.#root = `${options.prefix}/`
+    const anyKey = this.#root + MARK
+    const disposed = this.#disposed.signal
+    this.#requests = new Requests({ channel, anyKey, clock, timers, logger, disposed })
+    this.#refusals = new Refusals({ channel, requests: this.#requests, timers, logger, disposed })
+    this.#leases = new Leases({
+      clock,
+      timers,
+      backgroundThreads,
+      logger,
+      channel: { addresses, tls, account },
+      revoke: (id) => this.#revoke(id),
+    })
+  }
+
+  /** Checks etcd's version and the account's rights, and watches etcd's alarms from then on. */
+  async check(): Promise<void> {
+    const { compacts, logger } = this.#options
+    await checkAccess(this.#channel, { root: this.#root, compacts, logger })
+    await this.#requests.revision()
+    this.#refusals.answered()
+    this.#leases.prepare()
+    this.#watchingAlarms = this.#refusals.watchAlarms()
+  }
+
+  async read(prefix: string, options: { signal?: AbortSignal } = {}): Promise<Snapshot> {
+    assert(!this.#disposed.signal.aborted, 'Cannot read a disposed store')
+    const { signal } = options
+    for (let attempts = 1; ; attempts++) {
+      try {
+        return await this.#readPages(prefix, signal)
+      } catch (error) {
+        if (isCompacted(error) && attempts < READ_ATTEMPTS_MAX) continue
+        throw (await this.#refusals.pauseAfter(error)) ? unavailable(error) : explained(error)
+      }
+    }
+  }
+
+  async commit(request: CommitRequest): Promise<CommitOutcome> {
+    assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
+    assertCommittable(request)
+    const { lease } = request
+    const leaseId = lease === undefined ? 0n : this.#leases.liveId(lease.epoch)
+    if (leaseId === null) return { type: 'conflict' }
+    const outcome = await this.#transact(this.#transaction(request, leaseId))
+    if (outcome === 'lease gone') {
+      this.#leases.ended(lease!.epoch)
+      return { type: 'conflict' }
+    }
+    return outcome
+  }
+
+  async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    const ended = AbortSignal.any([signal, this.#disposed.signal])
+    const shown = new Level(after, this.#options.timers)
+    while (!ended.aborted) {
+      try {
+        for await (const event of guardedWatch(shown, ended, this.#watchOptions())) {
+          if (ended.aborted) return
+          yield event
+          if (event.type === 'compacted') return
+        }
+      } catch (error) {
+        if (ended.aborted) return
+        if (isPassing(error)) {
+          this.#options.logger.warn(
+            'This broker has lost its watch of the metadata in etcd: connecting again. Until then it learns of no changes',
+            { reason: (error as Error).message },
+          )
+        } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
+      }
+      await pause(RETRY_MS, { timers: this.#options.timers, signal: ended })
+    }
+  }
+
+  async lease(ttlMs: number): Promise<Lease> {
+    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    const askedAtMs = this.#leases.nowMs()
+    const ttlSeconds = Math.ceil(ttlMs / MS_PER_SECOND)
+    const id = await this.#grant(ttlSeconds)
+    const put = { key: this.#leaseKey(id), value: '{}', lease: id }
+    const outcome = await this.#transact({ compare: [], success: [{ put }] })
+    if (typeof outcome !== 'string' && outcome.type === 'committed') {
+      return this.#leases.hold({ id, epoch: outcome.revision, ttlMs, askedAtMs })
+    }
+    await this.#revoke(id)
+    throw new StoreUnavailable(
+      `Cannot take a lease of etcd at ${this.#channel.endpoints}: it could not be written down`,
+    )
+  }
+
+  async compact(before: number): Promise<void> {
+    if (!this.#options.compacts || before <= this.#compactedBefore) return
+    this.#compactedBefore = before
+    try {
+      await this.#requests.ask(api.COMPACT, { revision: before })
+    } catch (error) {
+      // Another controller or etcd itself has compacted already.
+      if (isCompacted(error) || this.#disposed.signal.aborted) return
+      if (isForbidden(error))
+        return this.#options.logger.error(CANNOT_COMPACT, {
+          ...taskFields('metadata-compaction'),
+          endpoints: this.#channel.endpoints,
+        })
+      this.#options.logger.warn(
+        'Cannot compact the history of etcd: a later change tries again. If this lasts, etcd runs out of space',
+        { ...taskFields('metadata-compaction'), error },
+      )
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#disposed.signal.aborted) return
+    this.#disposed.abort()
+    await this.#leases[Symbol.asyncDispose]()
+    await this.#watchingAlarms
+    await this.#requests.settled()
+    this.#channel[Symbol.dispose]()
+  }
+
+  async #readPages(prefix: string, signal: AbortSignal | undefined): Promise<Snapshot> {
+    const end = prefix === '' ? Buffer.from(this.#root + KEY_END) : endOfPrefix(this.#root + prefix)
+    const entries: StoreEntry[] = []
+    let revision = 0
+    for (let from = this.#root + prefix; ; ) {
+      const page = await this.#requests.range({ key: from, rangeEnd: end, limit: PAGE_ENTRIES, revision }, signal)
+      if (revision === 0) revision = page.header!.revision
+      for (const { key, value, modRevision } of page.kvs) {
+        entries.push({ key: key.slice(this.#root.length), value, revision: modRevision })
+      }
+      const last = page.kvs.at(-1)
+      if (!page.more || last === undefined) return { revision, entries }
+      from = `${last.key}\0`
+    }
+  }
+
+  async #askRevision(signal: AbortSignal): Promise<number> {
+    const revision = await this.#requests.revision(signal)
+    this.#refusals.answered()
+    return revision
+  }
+
+  #transaction(request: CommitRequest, leaseId: bigint): api.TxnRequest {
+    const compare = request.ifRevision.map(({ key, revision }) => equals(this.#root + key, revision))
+    if (request.lease !== undefined) compare.push(equals(this.#leaseKey(leaseId), request.lease.epoch))
+    const puts = request.puts.map(({ key, value }) => ({ put: { key: this.#root + key, value, lease: leaseId } }))
+    // Deletes alone may find nothing to remove, and then make no new revision.
+    if (puts.length === 0) puts.push(this.#mark())
+    const deletes = request.deletes.map((key) => ({ deleteRange: { key: this.#root + key } }))
+    return { compare, success: [...puts, ...deletes] }
+  }
+
+  #mark() {
+    return { put: { key: this.#root + MARK, value: '{}', lease: 0n } }
+  }
+
+  #leaseKey(id: bigint): string {
+    return `${this.#root}${LEASES}/${id.toString(16)}`
+  }
+
+  async #transact(transaction: api.TxnRequest): Promise<CommitOutcome | 'lease gone'> {
+    try {
+      const { succeeded, header } = await this.#requests.transact(transaction)
+      this.#refusals.transacted()
+      return succeeded ? { type: 'committed', revision: header!.revision } : { type: 'conflict' }
+    } catch (error) {
+      if (this.#disposed.signal.aborted) return { type: 'unknown' }
+      if (error instanceof EtcdError && error.isLeaseGone) return 'lease gone'
+      if (isPassing(error)) {
+        this.#options.logger.warn(
+          'etcd has not said whether it has stored a change of the metadata: the broker looks, and there is nothing to do',
+          { reason: (error as Error).message },
+        )
+      } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
+      return { type: 'unknown' }
+    }
+  }
+
+  #watchOptions(): GuardedWatchOptions {
+    return {
+      channel: this.#channel,
+      requests: this.#requests,
+      timers: this.#options.timers,
+      root: this.#root,
+      rootEnd: endOfPrefix(this.#root),
+      nameOf: this.#nameOf,
+      askRevision: (signal) => this.#askRevision(signal),
+      writeMark: () => this.#writeMark(),
+    }
+  }
+
+  /** The document's key for a key of etcd; null for the store's own keys. */
+  readonly #nameOf = (key: string): string | null => {
+    const name = key.slice(this.#root.length)
+    return name < KEY_END ? name : null
+  }
+
+  async #writeMark(): Promise<number | null> {
+    const outcome = await this.#transact({ compare: [], success: [this.#mark()] })
+    return typeof outcome !== 'string' && outcome.type === 'committed' ? outcome.revision : null
+  }
+
+  async #grant(ttlSeconds: number): Promise<bigint> {
+    const options = { timeoutMs: REQUEST_MS_MAX, signal: this.#disposed.signal }
+    try {
+      const { id } = await this.#requests.during(this.#channel.tell(api.LEASE_GRANT, { ttlSeconds }, options))
+      return id
+    } catch (error) {
+      // If the lease was granted all the same, it holds no key, and expires.
+      const isPast = this.#disposed.signal.aborted || isPassing(error) || (await this.#refusals.pauseAfter(error))
+      if (!isPast) throw explained(error)
+      throw new StoreUnavailable(`Cannot take a lease: ${(error as Error).message}`, { cause: error })
+    }
+  }
+
+  /** A lease that cannot be revoked expires. */
+  async #revoke(id: bigint): Promise<void> {
+    const revoking = this.#channel.ask(api.LEASE_REVOKE, { id }, { timeoutMs: REVOKE_MS_MAX })
+    await this.#requests.during(revoking).catch(() => {})
+  }
+}
+
+/** Turns an error that is not transient into StoreBroken: a missing right, an unknown host name, a bad certificate. */
+function explained(error: unknown): unknown {
+  if (!(error instanceof EtcdError)) return error
+  if (error.isTransient) return unavailable(error)
+  if (error.isWithoutAccount)
+    return new StoreBroken(`etcd asks for an account: name one in metadata.store (${error.message})`)
+  return new StoreBroken(`Cannot use the metadata store: ${error.message}`, { cause: error })
+}
+
+function unavailable(error: unknown): StoreUnavailable {
+  return new StoreUnavailable((error as Error).message, { cause: error })
+}
+
+function isPassing(error: unknown): boolean {
+  return error instanceof StoreUnavailable || (error instanceof EtcdError && error.isTransient)
+}
+
+function equals(key: string, modRevision: number) {
+  return { result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision }
+}
+
+/** The first key, in the order of bytes, after all keys that start with the prefix. UTF-8 has no byte 0xff. */
+function endOfPrefix(prefix: string): Buffer {
+  const end = Buffer.from(prefix)
+  end[end.length - 1]! += 1
+  return end
+}

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { SignIn } from './authentication.ts'
+import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
+
+const ACCOUNT = { user: 'ottla', password: 'o' }
+
+const ACCOUNTS_OFF = { code: GRPC_CODE.failedPrecondition, details: 'etcdserver: authentication is not enabled' }
+const REFUSED = {
+  code: GRPC_CODE.invalidArgument,
+  details: 'etcdserver: authentication failed, invalid user ID or password',
+}
+
+/** A member that answers each attempt to sign in with an error. */
+function memberThatSays(answer: { code: number; details: string }) {
+  const member = {
+    signIns: 0,
+    call: async (): Promise<never> => {
+      member.signIns += 1
+      throw new EtcdError('http://h:1', answer)
+    },
+  }
+  return member
+}
+
+test('while accounts are off, etcd is asked once for a token, and none is sent', async () => {
+  const member = memberThatSays(ACCOUNTS_OFF)
+  const signIn = new SignIn(ACCOUNT, new FakeTime())
+  for (let i = 0; i < 3; i++) assert.equal(await signIn.send(member, async (token) => token), null)
+  assert.equal(member.signIns, 1)
+})
+
+test('a password that etcd refuses is shown less and less often', async () => {
+  const time = new FakeTime()
+  const member = memberThatSays(REFUSED)
+  const signIn = new SignIn(ACCOUNT, time)
+  for (let ms = 0; ms < 60_000; ms += 100) {
+    await assert.rejects(signIn.tokenFor(member), /authentication failed/)
+    time.advance(100)
+  }
+  assert.equal(member.signIns, 11)
+})

@@ -1,0 +1,192 @@
+/**
+ * The connections to an etcd cluster: one to each member, of which one is used until it fails. Owns fail-over and the time
+ * limit of each request.
+ *
+ * A request that changes nothing is repeated at the next member until its time is up. A request that changes something is sent
+ * once, to a member with an established connection. If the answer is lost, the caller must find out the outcome.
+ *
+ * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is retried, when its
+ * outcome counts as unknown, and when a lease counts as expired.
+ */
+import type { Clock, Timers } from '@ottla/base/time'
+import { StoreUnavailable } from '../metadata-store.ts'
+import { type Account, SignIn, type Token } from './authentication.ts'
+import { type EtcdConnection, type EtcdStream, openConnection } from './etcd-connection.ts'
+import { EtcdError } from './etcd-errors.ts'
+import type { Method } from './grpc-schema.ts'
+import type { TlsFiles } from './pem-files.ts'
+
+export interface ChannelOptions {
+  /** HOST:PORT of each member. */
+  readonly addresses: readonly string[]
+  readonly tls: TlsFiles | null
+  readonly account: Account | null
+  readonly clock: Clock
+  readonly timers: Timers
+}
+
+export interface RequestOptions {
+  /** The time limit of the request, including fail-over. */
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The time limit of one member. After it the next member is tried. */
+const ATTEMPT_MS_MAX = 2_000
+const CONNECT_MS_MAX = 1_000
+/** The pause between two rounds through all members. */
+const ROUND_PAUSE_MS = 100
+
+export class EtcdChannel implements Disposable {
+  readonly #connections: readonly EtcdConnection[]
+  readonly #options: ChannelOptions
+  readonly #signIn: SignIn
+  #current = 0
+
+  static async open(options: ChannelOptions): Promise<EtcdChannel> {
+    const { tls, clock } = options
+    const connections = options.addresses.map((address) => openConnection({ address, tls, clock }))
+    return new EtcdChannel(options, await Promise.all(connections))
+  }
+
+  private constructor(options: ChannelOptions, connections: readonly EtcdConnection[]) {
+    this.#options = options
+    this.#connections = connections
+    this.#signIn = new SignIn(options.account, options.clock)
+  }
+
+  /** The members, for messages. */
+  get endpoints(): string {
+    return this.#connections.map(({ endpoint }) => endpoint).join(', ')
+  }
+
+  /**
+   * Sends a request that may be repeated. Rejects with StoreUnavailable, or with the EtcdError of a definite refusal. If
+   * `accept` throws a transient EtcdError, the answer is dropped and the request repeated.
+   */
+  ask<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: RequestOptions & { readonly accept?: (answer: Response) => void },
+  ): Promise<Response> {
+    const { signal, accept } = options
+    return this.#untilAnswered(options, async (connection, leftMs) => {
+      const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
+      const call = (token: Token) => connection.call(method, request, { timeoutMs, token, signal })
+      const answer = await this.#signIn.send(connection, call)
+      accept?.(answer)
+      return answer
+    })
+  }
+
+  /**
+   * Sends a request that must not be repeated. Rejects with StoreUnavailable if it was not sent, and otherwise with EtcdError.
+   * A transient EtcdError means that the request may have been carried out.
+   */
+  async tell<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: RequestOptions,
+  ): Promise<Response> {
+    const { clock } = this.#options
+    const startMs = clock.monotonicMs()
+    const { connection } = await this.#connected(options)
+    const timeoutMs = Math.max(1, options.timeoutMs - (clock.monotonicMs() - startMs))
+    const { signal } = options
+    try {
+      return await this.#signIn.send(connection, (token) =>
+        connection.call(method, request, { timeoutMs, token, signal }),
+      )
+    } catch (error) {
+      if (isTransient(error)) this.#leave(connection)
+      throw error
+    }
+  }
+
+  /**
+   * A stream from a member with an established connection. `leave` sends the next request to another member. `signOut` drops
+   * the token of this stream, so that the next request signs in again.
+   */
+  async stream<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: RequestOptions,
+  ): Promise<{ messages: EtcdStream<Response>; endpoint: string; leave: () => void; signOut: () => void }> {
+    const { connection, token } = await this.#connected(options)
+    const messages = connection.stream(method, request, { token })
+    const signOut = () => this.#signIn.forget(token)
+    return { messages, endpoint: connection.endpoint, leave: () => this.#leave(connection), signOut }
+  }
+
+  /** Sends one message over a streaming method, and returns the first answer. May be repeated. */
+  exchange<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: RequestOptions,
+  ): Promise<Response> {
+    return this.#untilAnswered(options, (connection, leftMs) => {
+      const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
+      return this.#signIn.send(connection, async (token) => {
+        const messages = connection.stream(method, request, { token, timeoutMs })
+        try {
+          for await (const message of messages) return message
+        } finally {
+          messages.cancel()
+        }
+        throw new StoreUnavailable(`etcd at ${connection.endpoint} gave no answer`)
+      })
+    })
+  }
+
+  [Symbol.dispose](): void {
+    for (const connection of this.#connections) connection.close()
+  }
+
+  #connected(options: RequestOptions): Promise<{ connection: EtcdConnection; token: Token }> {
+    return this.#untilAnswered(options, async (connection) => ({
+      connection,
+      token: await this.#signIn.tokenFor(connection),
+    }))
+  }
+
+  /** The time limit of one member. If there are several, one may take at most half of the request's time. */
+  #attemptMs(timeoutMs: number): number {
+    return Math.min(ATTEMPT_MS_MAX, timeoutMs / Math.min(2, this.#connections.length))
+  }
+
+  async #untilAnswered<Answer>(
+    { timeoutMs, signal }: RequestOptions,
+    attempt: (connection: EtcdConnection, leftMs: number) => Promise<Answer>,
+  ): Promise<Answer> {
+    const { clock, timers } = this.#options
+    const endMs = clock.monotonicMs() + timeoutMs
+    const failures = new Map<EtcdConnection, string>()
+    for (let attempts = 1; ; attempts++) {
+      signal?.throwIfAborted()
+      const connection = this.#connections[this.#current]!
+      try {
+        await connection.ready(Math.min(CONNECT_MS_MAX, endMs - clock.monotonicMs()))
+        return await attempt(connection, endMs - clock.monotonicMs())
+      } catch (error) {
+        if (!isTransient(error)) throw error
+        failures.set(connection, error.message)
+        this.#leave(connection)
+      }
+      if (attempts % this.#connections.length === 0) await timers.sleep(ROUND_PAUSE_MS, signal ? { signal } : {})
+      if (clock.monotonicMs() >= endMs) throw new StoreUnavailable(unavailable(failures.values()))
+    }
+  }
+
+  #leave(connection: EtcdConnection): void {
+    if (this.#connections[this.#current] !== connection) return
+    this.#current = (this.#current + 1) % this.#connections.length
+  }
+}
+
+function isTransient(error: unknown): error is EtcdError {
+  return error instanceof EtcdError && error.isTransient
+}
+
+function unavailable(failures: Iterable<string>): string {
+  return `The metadata store does not answer: ${[...failures].join('; ')}`
+}

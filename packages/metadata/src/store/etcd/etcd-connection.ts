@@ -1,0 +1,208 @@
+/**
+ * The connection to one member of etcd: calls and streams over @grpc/grpc-js, which is loaded with the first connection.
+ * `etcd-channel.ts` owns retries and the choice of the member.
+ */
+import { isIP } from 'node:net'
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import type { ChannelCredentials, Client, Metadata } from '@grpc/grpc-js'
+import { deferred } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
+import { STATUS } from './etcd-messages.ts'
+import type { Method } from './grpc-schema.ts'
+import { PemFiles, type TlsFiles } from './pem-files.ts'
+
+type Grpc = typeof import('@grpc/grpc-js')
+
+export interface ConnectionOptions {
+  /** HOST:PORT. */
+  readonly address: string
+  readonly tls: TlsFiles | null
+  readonly clock: Clock
+}
+
+export interface CallOptions {
+  readonly timeoutMs: number
+  readonly token: string | null
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The messages of a member. Reading throws when the member or the network ends the stream, but not after `cancel`. */
+export interface EtcdStream<Message> extends AsyncIterable<Message> {
+  cancel(): void
+}
+
+/** A page of documents of the largest size must fit. No memory is reserved for it. */
+const MESSAGE_BYTES_MAX = 1024 * 1024 * 1024
+
+/** gRPC reports a failed connection at once. If the connection is still being made, this does not wait for it again. */
+const REASON_MS_MAX = 50
+
+/** The reason in gRPC's error text for a failed connection, without its timestamp. */
+const LAST_ERROR = /Last error: (?:Error: )?(.+?) ?(?:\(\d{4}-[\w:.-]+\))?(?:\. Resolution note|$)/
+const NAME_OF_ADDRESSES = 'ip-address.invalid'
+
+const CHANNEL_OPTIONS = {
+  'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
+  // etcd closes a connection that sends keepalive pings more often than every five seconds.
+  'grpc.keepalive_time_ms': 10_000,
+  'grpc.keepalive_timeout_ms': 3_000,
+  'grpc.initial_reconnect_backoff_ms': 100,
+  'grpc.max_reconnect_backoff_ms': 1_000,
+  // A member may come back with another address. gRPC's default of 30 s is longer than a broker's session.
+  'grpc.dns_min_time_between_resolutions_ms': 1_000,
+  // The connections are not shared with other gRPC clients, and use no proxy.
+  'grpc.use_local_subchannel_pool': 1,
+  'grpc.enable_http_proxy': 0,
+  'grpc.service_config_disable_resolution': 1,
+}
+
+export async function openConnection(options: ConnectionOptions): Promise<EtcdConnection> {
+  return new EtcdConnection(options, await import('@grpc/grpc-js'))
+}
+
+export class EtcdConnection {
+  /** http://HOST:PORT, for messages. */
+  readonly endpoint: string
+  readonly #grpc: Grpc
+  readonly #client: Client
+  readonly #clock: Clock
+
+  constructor({ address, tls, clock }: ConnectionOptions, grpc: Grpc) {
+    this.endpoint = `${tls === null ? 'http' : 'https'}://${address}`
+    this.#grpc = grpc
+    this.#clock = clock
+    const { credentials, options } = tls === null ? insecure(grpc) : secure(grpc, address, tls)
+    this.#client = new grpc.Client(address, credentials, { ...CHANNEL_OPTIONS, ...options })
+  }
+
+  /** Resolves when the connection is established. Rejects with EtcdError. */
+  async ready(timeoutMs: number): Promise<void> {
+    const done = deferred<Error | undefined>()
+    this.#client.waitForReady(this.#deadline(timeoutMs), done.resolve)
+    if ((await done.promise) === undefined) return
+    throw this.#error({ code: GRPC_CODE.unavailable, details: await this.#whyNotReady() })
+  }
+
+  /** Makes a call, because gRPC gives the reason of a failed connection only to calls. It does no harm if it succeeds. */
+  async #whyNotReady(): Promise<string> {
+    try {
+      await this.call(STATUS, {}, { timeoutMs: REASON_MS_MAX, token: null })
+    } catch (error) {
+      if (error instanceof EtcdError && error.code === GRPC_CODE.unavailable) {
+        const details = error.details.replace(/\s+/g, ' ')
+        return `no connection (${LAST_ERROR.exec(details)?.[1] ?? details})`
+      }
+    }
+    return 'no connection'
+  }
+
+  /** Rejects with EtcdError, or with the signal's reason. */
+  async call<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    { timeoutMs, token, signal }: CallOptions,
+  ): Promise<Response> {
+    signal?.throwIfAborted()
+    const done = deferred<Response>()
+    const call = this.#client.makeUnaryRequest(
+      method.path,
+      method.encode,
+      method.decode,
+      request,
+      this.#metadata(token),
+      { deadline: this.#deadline(timeoutMs) },
+      (error, response) => (error === null ? done.resolve(response!) : done.reject(this.#error(error))),
+    )
+    const abort = () => {
+      done.reject(signal?.reason)
+      call.cancel()
+    }
+    signal?.addEventListener('abort', abort, { once: true })
+    return done.promise.finally(() => signal?.removeEventListener('abort', abort))
+  }
+
+  /** Sends one message and leaves the stream open for answers. */
+  stream<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    { token, timeoutMs }: { token: string | null; timeoutMs?: number },
+  ): EtcdStream<Response> {
+    const metadata = this.#metadata(token)
+    // With this header a member that has lost its cluster ends the stream. Otherwise it would just send nothing.
+    metadata.set('hasleader', 'true')
+    const duplex = this.#client.makeBidiStreamRequest(
+      method.path,
+      method.encode,
+      method.decode,
+      metadata,
+      timeoutMs === undefined ? {} : { deadline: this.#deadline(timeoutMs) },
+    )
+    // The reader gets the error. Without this listener, an error after the last read would end the process.
+    duplex.on('error', () => {})
+    duplex.write(request)
+    const read = () => this.#read(duplex)
+    return { [Symbol.asyncIterator]: () => read()[Symbol.asyncIterator](), cancel: () => duplex.cancel() }
+  }
+
+  close(): void {
+    this.#client.close()
+  }
+
+  async *#read<Message>(messages: AsyncIterable<Message>): AsyncIterable<Message> {
+    try {
+      yield* messages
+    } catch (error) {
+      throw this.#error(error as { code?: number; details?: string })
+    }
+    throw this.#error({ code: GRPC_CODE.unavailable, details: 'the stream ended' })
+  }
+
+  #metadata(token: string | null): Metadata {
+    const metadata = new this.#grpc.Metadata()
+    if (token !== null) metadata.set('token', token)
+    return metadata
+  }
+
+  /** gRPC takes deadlines in wall time, and sets a timer at once. So later changes of the clock do not matter. */
+  #deadline(timeoutMs: number): number {
+    return this.#clock.wallMs() + timeoutMs
+  }
+
+  #error({
+    code = GRPC_CODE.internal,
+    details = 'the connection broke',
+  }: {
+    code?: number
+    details?: string
+  }): EtcdError {
+    return new EtcdError(this.endpoint, { code, details })
+  }
+}
+
+interface Security {
+  readonly credentials: ChannelCredentials
+  readonly options: { readonly [name: string]: string }
+}
+
+function insecure({ credentials }: Grpc): Security {
+  return { credentials: credentials.createInsecure(), options: {} }
+}
+
+/**
+ * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC needs a name, and Node refuses an
+ * address as the name. So gRPC gets a reserved name, and the certificate is compared with the address here.
+ */
+function secure({ experimental }: Grpc, address: string, files: TlsFiles): Security {
+  const pem = new PemFiles(files)
+  const identity = files.cert === null ? null : pem
+  const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+  if (isIP(host) === 0) {
+    return { credentials: experimental.createCertificateProviderChannelCredentials(pem, identity), options: {} }
+  }
+  const verify = { checkServerIdentity: (_name: string, shown: PeerCertificate) => checkServerIdentity(host, shown) }
+  return {
+    credentials: experimental.createCertificateProviderChannelCredentials(pem, identity, verify),
+    options: { 'grpc.ssl_target_name_override': NAME_OF_ADDRESSES },
+  }
+}

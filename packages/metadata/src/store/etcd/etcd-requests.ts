@@ -1,0 +1,139 @@
+/**
+ * A store's requests to etcd, which end when the store is disposed. Rejects outdated answers (`revisions.ts`); the channel then
+ * asks another member.
+ */
+import type { Logger } from '@ottla/base/logging'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { EtcdChannel } from './etcd-channel.ts'
+import { EtcdError } from './etcd-errors.ts'
+import * as api from './etcd-messages.ts'
+import type { Method } from './grpc-schema.ts'
+import { type Level, Revisions, type Witness } from './revisions.ts'
+
+export interface RequestsOptions {
+  readonly channel: EtcdChannel
+  /** A key that this account may read. It need not exist. */
+  readonly anyKey: string
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  /** Aborts when the store is disposed. Running requests then end without an answer. */
+  readonly disposed: AbortSignal
+}
+
+/** The time limit of a request, including fail-over. */
+export const REQUEST_MS_MAX = 10_000
+/** After this time the outcome of a commit is unknown. etcd itself gives up after five to seven seconds. */
+const COMMIT_MS_MAX = 8_000
+
+export class Requests {
+  readonly #options: RequestsOptions
+  readonly #revisions: Revisions
+  /** The store closes its connections after these have ended. */
+  readonly #running = new Set<Promise<unknown>>()
+
+  constructor(options: RequestsOptions) {
+    const { clock, timers, logger, channel } = options
+    this.#options = options
+    this.#revisions = new Revisions({ clock, timers, logger, endpoints: channel.endpoints })
+  }
+
+  /** The newest revision that any answer or watch has shown. */
+  get heard(): Level {
+    return this.#revisions.heard
+  }
+
+  /** Resolves when no request is running. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#running)
+  }
+
+  saw(witness: Witness): void {
+    this.#revisions.saw(witness)
+  }
+
+  /** Sends a request that may be repeated. */
+  ask<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: { signal?: AbortSignal | undefined; accept?: (answer: Response) => void } = {},
+  ): Promise<Response> {
+    const { channel, disposed } = this.#options
+    const signal = options.signal === undefined ? disposed : AbortSignal.any([options.signal, disposed])
+    return this.during(channel.ask(method, request, { ...options, timeoutMs: REQUEST_MS_MAX, signal }))
+  }
+
+  /**
+   * A linearizable read: its header must show every revision that is known already. That is also true for a page of an older
+   * revision.
+   */
+  async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
+    const answer = await this.#rangeOnce(request, signal)
+    for (const { key, modRevision } of answer.kvs) this.#revisions.saw({ key, revision: modRevision })
+    if (this.#revisions.isDoubted) await this.#confirm(signal)
+    return answer
+  }
+
+  async revision(signal?: AbortSignal): Promise<number> {
+    const { header } = await this.range({ key: this.#options.anyKey, countOnly: true }, signal)
+    return header!.revision
+  }
+
+  /** Whether etcd still has the history after a revision that this broker has seen. Throws StoreBroken. */
+  async reachesBack(revision: number): Promise<boolean> {
+    if (revision === 0) return true
+    this.heard.raise(revision)
+    await this.revision()
+    await this.#confirm()
+    try {
+      await this.range({ key: this.#options.anyKey, countOnly: true, revision })
+      return true
+    } catch (error) {
+      if (isCompacted(error)) return false
+      throw error
+    }
+  }
+
+  /**
+   * Rejects with a transient EtcdError if the transaction may have been carried out. After an outdated answer the transaction is
+   * only sent when etcd has shown the newest known revision again.
+   */
+  async transact(transaction: api.TxnRequest): Promise<api.TxnResponse> {
+    const { channel, disposed } = this.#options
+    if (this.#revisions.isDoubted) await this.revision()
+    const known = this.heard.value
+    const telling = channel.tell(api.TXN, transaction, { timeoutMs: COMMIT_MS_MAX, signal: disposed })
+    const answer = await this.during(telling)
+    this.#revisions.accept(answer.header, known)
+    return answer
+  }
+
+  during<Result>(running: Promise<Result>): Promise<Result> {
+    this.#running.add(running)
+    const done = () => void this.#running.delete(running)
+    running.then(done, done)
+    return running
+  }
+
+  #rangeOnce(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
+    const known = this.heard.value
+    return this.ask(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
+  }
+
+  /** An etcd that went back may have reached a higher revision since, by new writes. So this compares a known document. */
+  async #confirm(signal?: AbortSignal): Promise<void> {
+    const { witness } = this.#revisions
+    if (witness === null) return this.#revisions.trust()
+    try {
+      const { kvs } = await this.#rangeOnce(witness, signal)
+      this.#revisions.confirm(witness, kvs[0]?.modRevision ?? 0)
+    } catch (error) {
+      if (!isCompacted(error)) throw error
+      this.#revisions.trust()
+    }
+  }
+}
+
+export function isCompacted(error: unknown): boolean {
+  return error instanceof EtcdError && error.isCompacted
+}

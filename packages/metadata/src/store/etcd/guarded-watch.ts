@@ -1,0 +1,216 @@
+/**
+ * One watch of etcd at one member, and the check beside it that it still delivers. Ends with an error
+ * when the watch is silent or interrupted; the store then watches again, maybe at another member.
+ */
+
+import { assert } from '@ottla/base'
+import type { Timers } from '@ottla/base/time'
+import { type Change, StoreUnavailable, type WatchEvent } from '../metadata-store.ts'
+import type { EtcdChannel } from './etcd-channel.ts'
+import { EtcdError, GRPC_CODE, isAboutToken } from './etcd-errors.ts'
+import * as api from './etcd-messages.ts'
+import { EVENT_DELETE, type WatchResponse } from './etcd-messages.ts'
+import { REQUEST_MS_MAX, type Requests } from './etcd-requests.ts'
+import type { Level } from './revisions.ts'
+
+/** The time for events that are still on the network. */
+const GRACE_MS = 200
+/** If a watch has not delivered the mark after this time, it counts as silent. */
+const SILENT_MS_MAX = 2_000
+
+/** The events of one message with all its fragments: at most 1,000 revisions with at most 128 changes each. */
+const FRAGMENTED_EVENTS_MAX = 128_000
+
+export interface GuardedWatchOptions {
+  readonly channel: EtcdChannel
+  readonly requests: Requests
+  readonly timers: Timers
+  /** What the store's keys start with. */
+  readonly root: string
+  /** The first key, in the order of bytes, after all that start with the root. */
+  readonly rootEnd: Buffer
+  /** The store's name for a key of etcd; null for the store's own keys. */
+  readonly nameOf: (key: string) => string | null
+  /** Asks etcd for its newest revision, past any cache. */
+  readonly askRevision: (signal: AbortSignal) => Promise<number>
+  /** Writes a mark. Returns its revision, or null if the outcome is unknown. */
+  readonly writeMark: () => Promise<number | null>
+}
+
+const RECHECK_MS = 5_000
+
+/** The revisions after `shown`, which is raised with each of them. Returns when `ended` aborts. */
+export async function* guardedWatch(
+  shown: Level,
+  ended: AbortSignal,
+  options: GuardedWatchOptions,
+): AsyncIterable<WatchEvent> {
+  const { channel, requests, timers, root, rootEnd, nameOf } = options
+  const create = {
+    key: root,
+    rangeEnd: rootEnd,
+    startRevision: shown.value + 1,
+    progressNotify: true,
+    fragment: true,
+  }
+  const opening = channel.stream(api.WATCH, { create }, { timeoutMs: REQUEST_MS_MAX, signal: ended })
+  const { messages, endpoint, leave, signOut } = await requests.during(opening)
+  if (ended.aborted) return messages.cancel()
+  const stop = new AbortController()
+  const signal = AbortSignal.any([ended, stop.signal])
+  signal.addEventListener('abort', () => messages.cancel(), { once: true })
+  const guarding = isSilent({
+    timers,
+    heard: requests.heard,
+    shown,
+    signal,
+    recheckMs: RECHECK_MS,
+    ask: () => options.askRevision(signal),
+    mark: options.writeMark,
+  })
+  // Also a watch that cannot be checked is stopped. Reading it then ends with an error.
+  const guarded = guarding.then(
+    (silent) => silent && stop.abort(),
+    () => stop.abort(),
+  )
+  const reachesBack = () => requests.reachesBack(shown.value)
+  try {
+    for await (const event of readWatch(messages, { after: shown.value, nameOf, endpoint, reachesBack })) {
+      if (event.type === 'revision') {
+        shown.raise(event.revision)
+        requests.heard.raise(event.revision)
+        for (const { key, value, revision } of event.changes) {
+          if (value !== null) requests.saw({ key: root + key, revision })
+        }
+      }
+      yield event
+    }
+  } catch (error) {
+    leave()
+    if (!isRefused(error)) throw error
+    signOut()
+    // The token may have expired, and a new one helps. etcd before 3.5.6 reports that as a missing right. A read of the same
+    // keys rejects if the right is really missing.
+    await requests.range({ key: root, rangeEnd: rootEnd, countOnly: true }, ended)
+    throw new StoreUnavailable(error.message, { cause: error })
+  } finally {
+    stop.abort()
+    await guarded
+  }
+}
+
+function isRefused(error: unknown): error is EtcdError {
+  return error instanceof EtcdError && error.isTokenRefused
+}
+
+interface WatchGuardOptions {
+  readonly timers: Timers
+  /** The newest revision that any answer has shown. */
+  readonly heard: Level
+  /** The newest revision that the watch has shown. */
+  readonly shown: Level
+  /** Asks etcd for its newest revision, without any cache. Raises `heard`. */
+  readonly ask: () => Promise<number>
+  /** Writes a mark. Returns its revision, or null if the outcome is unknown. */
+  readonly mark: () => Promise<number | null>
+  readonly signal: AbortSignal
+  readonly recheckMs: number
+}
+
+/**
+ * Finds a watch that no longer delivers although its connection is open. That happens when a member is cut off, overloaded or
+ * faulty.
+ *
+ * Regularly, and whenever an answer shows a newer revision, the watch must reach the newest revision. If other programs use the
+ * same etcd, that revision may contain nothing for this watch. The store then writes a mark, which a working watch must
+ * deliver. If it does not, the watch is ended, and the store watches at another member.
+ * Resolves with true if the watch is silent, and with false when the signal aborts. Rejects if etcd does not answer.
+ */
+async function isSilent(options: WatchGuardOptions): Promise<boolean> {
+  const { heard, shown, signal, recheckMs } = options
+  while (!signal.aborted) {
+    await heard.until(shown.value + 1, { timeoutMs: recheckMs, signal })
+    const known = Math.max(heard.value, await options.ask())
+    if (await shown.until(known, { timeoutMs: GRACE_MS, signal })) continue
+    const marked = await options.mark()
+    if (marked === null || (await shown.until(marked, { timeoutMs: SILENT_MS_MAX, signal }))) continue
+    return true
+  }
+  return false
+}
+
+type Event = WatchResponse['events'][number]
+
+interface ReadWatchOptions {
+  /** The last revision that the broker knows. */
+  readonly after: number
+  /** The document's key for a key of etcd; null for a key without a document. */
+  readonly nameOf: (key: string) => string | null
+  readonly endpoint: string
+  /** Whether etcd still has the history after `after`. Called when the member has confirmed the watch. */
+  readonly reachesBack: () => Promise<boolean>
+}
+
+/**
+ * Turns the messages of one etcd watch into complete revisions in order. Owns no connection and no retry.
+ *
+ * Validity: the events of a revision come in one message or in its fragments, and revisions only rise. If a watch breaks this
+ * rule (etcd has had such faults, after partitions and under load), it ends as if the history had been compacted, and
+ * everything is read again.
+ */
+export async function* readWatch(
+  messages: AsyncIterable<WatchResponse>,
+  { after, nameOf, endpoint, reachesBack }: ReadWatchOptions,
+): AsyncIterable<WatchEvent> {
+  let position = after
+  let gathered: Event[] = []
+  for await (const message of messages) {
+    const isCompacted = message.compactRevision !== 0
+    if (message.canceled && !isCompacted) throw cancelled(endpoint, message.cancelReason)
+    if (isCompacted || (message.created && !(await reachesBack()))) {
+      yield { type: 'compacted' }
+      return
+    }
+    gathered = gathered.concat(message.events)
+    assert(gathered.length <= FRAGMENTED_EVENTS_MAX, `A watch of etcd sent ${gathered.length} events at once`)
+    if (message.fragment) continue
+    for (const [revision, events] of byRevision(gathered)) {
+      if (revision <= position) {
+        yield { type: 'compacted' }
+        return
+      }
+      yield { type: 'revision', revision, changes: events.flatMap((event) => changeOf(event, nameOf)) }
+      position = revision
+    }
+    gathered = []
+  }
+}
+
+/** Groups successive events of the same revision. */
+function* byRevision(events: readonly Event[]): Generator<[revision: number, events: readonly Event[]]> {
+  for (let start = 0; start < events.length; ) {
+    const revision = revisionOf(events[start]!)
+    let end = start + 1
+    while (end < events.length && revisionOf(events[end]!) === revision) end++
+    yield [revision, events.slice(start, end)]
+    start = end
+  }
+}
+
+function revisionOf(event: Event): number {
+  return event.kv?.modRevision ?? 0
+}
+
+function changeOf({ type, kv }: Event, nameOf: (key: string) => string | null): Change[] {
+  const key = kv === null ? null : nameOf(kv.key)
+  if (kv === null || key === null) return []
+  return [{ key, value: type === EVENT_DELETE ? null : kv.value, revision: kv.modRevision }]
+}
+
+function cancelled(endpoint: string, reason: string): EtcdError {
+  const details = `the watch was ended: ${reason || 'no reason given'}`
+  // etcd checks accounts when a watch begins, and reports an expired token in this way.
+  const code =
+    /permission denied/.test(reason) || isAboutToken(reason) ? GRPC_CODE.unauthenticated : GRPC_CODE.unavailable
+  return new EtcdError(endpoint, { code, details })
+}

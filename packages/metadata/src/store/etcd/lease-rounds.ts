@@ -1,0 +1,83 @@
+/**
+ * Renews leases regularly, as long as the event loop that uses them ticks. If the event loop has been blocked for a third of a
+ * lease's time, the lease is not renewed any more: a process that cannot act must lose its leases. Runs in any thread.
+ */
+import type { Clock, Timers } from '@ottla/base/time'
+import type { LeaseClock } from './lease-clock.ts'
+
+export interface LeaseRoundsOptions {
+  readonly leases: LeaseClock
+  /** The clock of this thread. */
+  readonly clock: Clock
+  readonly timers: Timers
+  /** Renews the lease in etcd. Returns the remaining time, 0 if the lease has ended. Rejects if etcd does not answer. */
+  readonly keepAlive: (id: bigint, timeoutMs: number) => Promise<number>
+  /** Reports an ended lease or a failed renewal to the event loop. */
+  readonly tell: (news: LeaseNews) => void
+}
+
+export type LeaseNews =
+  | { readonly type: 'ended'; readonly slot: number }
+  | { readonly type: 'failing'; readonly slot: number; readonly reason: string }
+
+export interface KeptLease {
+  readonly slot: number
+  readonly id: bigint
+  readonly ttlMs: number
+}
+
+/** Renewals during the time of a lease. */
+const ROUNDS = 6
+/** A third of a lease's time: the event loop may be blocked for so long, and one request may take so long. */
+const STILL_SHARE = 3
+
+export class LeaseRounds {
+  readonly #options: LeaseRoundsOptions
+  readonly #running = new Map<number, AbortController>()
+
+  constructor(options: LeaseRoundsOptions) {
+    this.#options = options
+  }
+
+  keep(lease: KeptLease): void {
+    this.drop(lease.slot)
+    const stop = new AbortController()
+    this.#running.set(lease.slot, stop)
+    this.#keepUntil(stop.signal, lease).catch(() => {
+      // Only `sleep` rejects, when the lease is dropped.
+    })
+  }
+
+  drop(slot: number): void {
+    this.#running.get(slot)?.abort()
+    this.#running.delete(slot)
+  }
+
+  async #keepUntil(signal: AbortSignal, lease: KeptLease): Promise<void> {
+    const { leases, clock, timers } = this.#options
+    let tickMs = leases.tickedAtMs()
+    let seenMs = clock.monotonicMs()
+    while (!signal.aborted) {
+      await timers.sleep(lease.ttlMs / ROUNDS, { signal })
+      const nowMs = clock.monotonicMs()
+      const latestTickMs = leases.tickedAtMs()
+      if (latestTickMs !== tickMs) [tickMs, seenMs] = [latestTickMs, nowMs]
+      if (nowMs - seenMs >= lease.ttlMs / STILL_SHARE) continue
+      await this.#keepOnce(lease, tickMs, signal)
+    }
+  }
+
+  async #keepOnce({ slot, id, ttlMs }: KeptLease, tickMs: number, signal: AbortSignal): Promise<void> {
+    const { leases, keepAlive, tell } = this.#options
+    try {
+      const leftMs = await keepAlive(id, ttlMs / STILL_SHARE)
+      if (signal.aborted) return
+      if (leftMs > 0) return leases.extend(slot, tickMs + ttlMs)
+      leases.end(slot)
+      tell({ type: 'ended', slot })
+      this.drop(slot)
+    } catch (error) {
+      if (!signal.aborted) tell({ type: 'failing', slot, reason: (error as Error).message })
+    }
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * The certificates of a connection to etcd. The files are read for each new connection, so that they can be exchanged while the
+ * broker runs: etcd asks for them again after its restart, which may be years after the start of the broker. Files that cannot be
+ * used, for example because they are still being written, change nothing.
+ */
+import type { experimental } from '@grpc/grpc-js'
+import { decodeText } from '@ottla/base'
+import { type Disk, DiskError, NodeDisk } from '@ottla/base/disk'
+import { refusalOf } from '@ottla/base/tls'
+import { StoreBroken } from '../metadata-store.ts'
+
+/** Paths of PEM files. */
+export interface TlsFiles {
+  /** Null takes the certificates that Node trusts. */
+  readonly ca: string | null
+  readonly cert: string | null
+  readonly key: string | null
+}
+
+/** Texts in PEM form. */
+interface Contents {
+  readonly ca: string | null
+  readonly cert: string | null
+  readonly key: string | null
+}
+
+/** gRPC reads the fields of an update for each connection. So getters are enough, and nothing has to watch the files. */
+export class PemFiles implements experimental.CertificateProvider {
+  readonly #files: TlsFiles
+  readonly #disk: Pick<Disk, 'readFile'>
+  #contents: Contents
+
+  /** Throws DiskError or StoreBroken. */
+  constructor(files: TlsFiles, disk: Pick<Disk, 'readFile'> = new NodeDisk()) {
+    this.#files = files
+    this.#disk = disk
+    this.#contents = this.#read()
+    const refusal = refusalOfAll(this.#contents)
+    if (refusal !== null) throw new StoreBroken(`Cannot use the certificates in "metadata.store": ${refusal}`)
+  }
+
+  get caCertificate(): Buffer | undefined {
+    const { ca } = this.#newest()
+    return ca === null ? undefined : Buffer.from(ca)
+  }
+
+  get certificate(): Buffer {
+    return Buffer.from(this.#newest().cert!)
+  }
+
+  get privateKey(): Buffer {
+    return Buffer.from(this.#newest().key!)
+  }
+
+  /** gRPC's type requires a certificate, but it passes the field to Node, for which undefined means the default authorities. */
+  addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
+    listener(this as experimental.CaCertificateUpdate)
+  }
+
+  addIdentityCertificateListener(listener: experimental.IdentityCertificateUpdateListener): void {
+    listener(this)
+  }
+
+  removeCaCertificateListener(): void {}
+
+  removeIdentityCertificateListener(): void {}
+
+  #newest(): Contents {
+    try {
+      const contents = this.#read()
+      const { ca, cert, key } = this.#contents
+      const isChanged = contents.ca !== ca || contents.cert !== cert || contents.key !== key
+      if (isChanged && refusalOfAll(contents) === null) this.#contents = contents
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+    }
+    return this.#contents
+  }
+
+  #read(): Contents {
+    const { ca, cert, key } = this.#files
+    return { ca: this.#text(ca), cert: this.#text(cert), key: this.#text(key) }
+  }
+
+  /** Without a byte order mark, after which OpenSSL finds no certificate. */
+  #text(path: string | null): string | null {
+    return path === null ? null : decodeText(this.#disk.readFile(path)).text
+  }
+}
+
+/** Null if OpenSSL accepts them. */
+function refusalOfAll({ ca, cert, key }: Contents): string | null {
+  const identity = cert === null || key === null ? null : { key, chain: cert }
+  return refusalOf({ identity, trusted: ca, ciphers: null, versionMin: 'TLSv1.2', versionMax: 'TLSv1.3' })
+}

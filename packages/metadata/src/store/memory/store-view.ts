@@ -1,0 +1,52 @@
+/**
+ * Lets several brokers share a store (local-cluster.ts, store/thread/store-server.ts, tests, the simulator). Each broker has its own
+ * view. The end of a view ends the leases and watches of that broker only, as the end of a process would.
+ */
+import { assert } from '@ottla/base'
+import type { CommitOutcome, CommitRequest, Lease, MetadataStore, Snapshot, WatchEvent } from '../metadata-store.ts'
+
+const CONFLICT: CommitOutcome = { type: 'conflict' }
+
+export class StoreView implements MetadataStore {
+  readonly isShared = true
+  readonly #store: MetadataStore
+  readonly #leases = new Set<Lease>()
+  readonly #disposed = new AbortController()
+
+  /** The store outlives all of its views; its owner disposes it. */
+  constructor(store: MetadataStore) {
+    this.#store = store
+  }
+
+  read(prefix: string, options?: { signal?: AbortSignal }): Promise<Snapshot> {
+    return this.#store.read(prefix, options)
+  }
+
+  async commit(request: CommitRequest): Promise<CommitOutcome> {
+    assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
+    // Otherwise the keys would be written without a lease, and would never be removed.
+    if (request.lease?.isLive() === false) return CONFLICT
+    return this.#store.commit(request)
+  }
+
+  watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    return this.#store.watch(after, { signal: AbortSignal.any([signal, this.#disposed.signal]) })
+  }
+
+  async lease(ttlMs: number): Promise<Lease> {
+    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    const lease = await this.#store.lease(ttlMs)
+    this.#leases.add(lease)
+    lease.lost.addEventListener('abort', () => this.#leases.delete(lease), { once: true })
+    return lease
+  }
+
+  compact(before: number): Promise<void> {
+    return this.#store.compact(before)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#disposed.abort()
+    for (const lease of [...this.#leases]) await lease.release()
+  }
+}

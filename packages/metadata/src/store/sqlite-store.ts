@@ -1,0 +1,331 @@
+/**
+ * The metadata store of the brokers of one machine: an SQLite file in their data directory. Each write waits for the disk, so a
+ * broker has it in a thread (store/thread/threaded-store.ts).
+ *
+ *   entries(key TEXT PRIMARY KEY, value TEXT, revision INTEGER, lease INTEGER)   the content; lease null: not leased
+ *   history(revision INTEGER, seq INTEGER, key TEXT, value TEXT)                 the last revisions, for watches; value
+ *                                                                               null: removed; key null: nothing changed
+ *   counters(name TEXT PRIMARY KEY, value INTEGER)                               revision, lease (the last epoch)
+ *
+ * Durability: WAL with synchronous=FULL, so a commit is on the disk when its transaction returns; SQLite itself recovers
+ * after a crash. The process holds the lock of the data directory, so it is the only one, and the leases of earlier processes
+ * have ended: their keys are removed when the file is opened. A lease lasts as long as its store, whatever its `ttlMs`.
+ *
+ * Only the owner of the files can read them, because whoever knows their content can act as a broker (commands/introduction.ts).
+ */
+import { DatabaseSync, type StatementSync } from 'node:sqlite'
+import { assert, deferred } from '@ottla/base'
+import { DiskError, type NodeDisk } from '@ottla/base/disk'
+import {
+  assertCommittable,
+  type Change,
+  type CommitOutcome,
+  type CommitRequest,
+  HISTORY_REVISIONS_MAX,
+  type Lease,
+  type MetadataStore,
+  type Snapshot,
+  StoreBroken,
+  type WatchEvent,
+} from './metadata-store.ts'
+
+/** The reserved size of the write-ahead log. Larger changes make it longer. */
+const RESERVED_BYTES = 1024 * 1024
+/**
+ * The number of 4 KiB pages in the write-ahead log at which a checkpoint copies them to the file, and the log starts again. Half
+ * of the reserved size: if the disk is full and the file cannot grow, the log continues in the other half.
+ */
+const CHECKPOINT_PAGES = 128
+/**
+ * Free pages that are kept in the file. A checkpoint copies committed pages there. If the file had to grow on a full disk, the
+ * checkpoint would fail, and the write-ahead log would fill up.
+ */
+const FREE_PAGES = CHECKPOINT_PAGES
+const PAGE_BYTES = 4096
+/** The number of revisions between two checks of the free pages. */
+const FREE_PAGES_LOOK = 100
+/** SQLite's code for a file that cannot grow. */
+const SQLITE_FULL = 13
+/** SQLite's `user_version` of the file. A file of a later form is refused. */
+const FORMAT_VERSION = 1
+
+const SCHEMA = `
+  CREATE TABLE entries (key TEXT PRIMARY KEY, value TEXT NOT NULL, revision INTEGER NOT NULL, lease INTEGER) WITHOUT ROWID;
+  CREATE TABLE history (revision INTEGER NOT NULL, seq INTEGER NOT NULL, key TEXT, value TEXT, PRIMARY KEY (revision, seq)) WITHOUT ROWID;
+  CREATE TABLE counters (name TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;
+  INSERT INTO counters VALUES ('revision', 0), ('lease', 0);
+  PRAGMA user_version = ${FORMAT_VERSION};
+`
+
+export interface SqliteStoreOptions {
+  readonly path: string
+  /** Where the path is. */
+  readonly disk: Pick<NodeDisk, 'open' | 'makePrivate'>
+  readonly historyRevisionsMax?: number | undefined
+}
+
+/** Opens or creates the file. Throws StoreBroken if it is no metadata store, or has a later form. */
+export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
+  let database: DatabaseSync | null = null
+  try {
+    makePrivate(options)
+    database = new DatabaseSync(options.path)
+    database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA temp_store = MEMORY')
+    // On macOS a sync without this leaves the data in the cache of the drive. Other systems ignore it.
+    database.exec('PRAGMA fullfsync = ON')
+    database.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`)
+    prepareSchema(database)
+    reserveSpace(options)
+    reservePages(database)
+    return new SqliteStore(database, options)
+  } catch (error) {
+    database?.close()
+    throw new StoreBroken(`Cannot open the metadata store "${options.path}": ${(error as Error).message}`)
+  }
+}
+
+/** SQLite gives its other files the mode of the first one. Earlier versions have left files that everybody could read. */
+function makePrivate({ disk, path }: SqliteStoreOptions): void {
+  disk.makePrivate(path, { create: true })
+  for (const end of ['-wal', '-shm']) disk.makePrivate(`${path}${end}`)
+}
+
+function prepareSchema(database: DatabaseSync): void {
+  const version = Number(database.prepare('PRAGMA user_version').get()?.['user_version'])
+  if (version === 0) database.exec(`BEGIN IMMEDIATE; ${SCHEMA} COMMIT`)
+  else if (version !== FORMAT_VERSION) {
+    throw new Error(`its form is ${version}, this version of Ottla knows ${FORMAT_VERSION} only`)
+  }
+}
+
+/**
+ * If records have filled the disk, an operator deletes topics or lowers their retention. That change is written here before it
+ * frees any space. So the write-ahead log gets its space in advance: SQLite overwrites what lies after the last valid frame.
+ */
+function reserveSpace({ disk, path }: SqliteStoreOptions): void {
+  const log = disk.open(`${path}-wal`, { create: true })
+  try {
+    const size = log.size()
+    if (size < RESERVED_BYTES) log.write(Buffer.alloc(RESERVED_BYTES - size), size)
+  } catch (error) {
+    // The disk is full already. The space that was available is reserved.
+    if (!(error instanceof DiskError)) throw error
+  } finally {
+    log.close()
+  }
+}
+
+/**
+ * SQLite writes to free pages before its file grows. This takes two transactions, because one would never write the pages. The
+ * first is longer than the write-ahead log may get, so a checkpoint copies it to the file at once. It needs no sync, because
+ * its content is not used.
+ */
+function reservePages(database: DatabaseSync): void {
+  if (numberAt(database.prepare('PRAGMA freelist_count').get(), 'freelist_count') >= FREE_PAGES / 2) return
+  try {
+    database.exec(
+      'PRAGMA synchronous = NORMAL; DROP TABLE IF EXISTS room; BEGIN IMMEDIATE; CREATE TABLE room (bytes BLOB)',
+    )
+    database.exec(`INSERT INTO room VALUES (zeroblob(${FREE_PAGES * PAGE_BYTES})); COMMIT; DROP TABLE room`)
+  } catch (error) {
+    if (database.isTransaction) database.exec('ROLLBACK')
+    // The disk is full already, as above.
+    if (!isFull(error)) throw error
+  } finally {
+    database.exec('PRAGMA synchronous = FULL')
+  }
+}
+
+function isFull(error: unknown): boolean {
+  return error instanceof Error && 'errcode' in error && error.errcode === SQLITE_FULL
+}
+
+export class SqliteStore implements MetadataStore {
+  readonly isShared = false
+  readonly #database: DatabaseSync
+  readonly #sql: Statements
+  readonly #historyRevisionsMax: number
+  readonly #leases = new Map<number, AbortController>()
+  /** Leases that have ended, and whose keys are still there because the file could not be written. */
+  readonly #ended = new Set<number>()
+  readonly #disposed = new AbortController()
+  #revision: number
+  #changed = deferred<void>()
+
+  constructor(database: DatabaseSync, { historyRevisionsMax = HISTORY_REVISIONS_MAX }: SqliteStoreOptions) {
+    this.#database = database
+    this.#sql = prepare(database)
+    this.#historyRevisionsMax = historyRevisionsMax
+    this.#revision = numberAt(this.#sql.counter.get('revision'), 'value')
+    this.#removeLeased(this.#sql.leasedKeys.all())
+  }
+
+  async read(prefix: string, options: { signal?: AbortSignal } = {}): Promise<Snapshot> {
+    options.signal?.throwIfAborted()
+    const entries = this.#sql.read.all(prefix.length, prefix).map((row) => ({
+      key: textAt(row, 'key'),
+      value: textAt(row, 'value'),
+      revision: numberAt(row, 'revision'),
+    }))
+    return { revision: this.#revision, entries }
+  }
+
+  async commit(request: CommitRequest): Promise<CommitOutcome> {
+    assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
+    assertCommittable(request)
+    this.#removeEnded()
+    const holds = request.ifRevision.every(({ key, revision }) => this.#revisionOf(key) === revision)
+    if (!holds || (request.lease !== undefined && !this.#leases.has(request.lease.epoch))) return { type: 'conflict' }
+    return { type: 'committed', revision: this.#write(request, request.lease?.epoch ?? null) }
+  }
+
+  async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    const ended = AbortSignal.any([signal, this.#disposed.signal])
+    ended.addEventListener('abort', () => this.#wake(), { once: true })
+    for (let at = after; !ended.aborted; ) {
+      if (at >= this.#revision) {
+        await this.#changed.promise
+        continue
+      }
+      const rows = this.#sql.historyAt.all(at + 1)
+      if (rows.length === 0) {
+        yield { type: 'compacted' }
+        return
+      }
+      at += 1
+      yield { type: 'revision', revision: at, changes: rows.flatMap((row) => changeOf(row, at)) }
+    }
+  }
+
+  async lease(_ttlMs: number): Promise<Lease> {
+    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    const epoch = numberAt(this.#sql.nextLease.get(), 'value')
+    const lost = new AbortController()
+    this.#leases.set(epoch, lost)
+    const release = async () => this.#endLease(epoch)
+    const isLive = () => !lost.signal.aborted
+    return { epoch, lost: lost.signal, isLive, release, [Symbol.asyncDispose]: release }
+  }
+
+  /** Does nothing: the history has a fixed length. */
+  async compact(): Promise<void> {}
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#disposed.signal.aborted) return
+    for (const epoch of [...this.#leases.keys()]) this.#endLease(epoch)
+    this.#disposed.abort()
+    this.#database.close()
+  }
+
+  /** Makes all watches check for new revisions. */
+  #wake(): void {
+    this.#changed.resolve()
+    this.#changed = deferred()
+  }
+
+  #endLease(epoch: number): void {
+    const lost = this.#leases.get(epoch)
+    if (lost === undefined) return
+    this.#leases.delete(epoch)
+    lost.abort()
+    this.#ended.add(epoch)
+    this.#removeEnded()
+  }
+
+  /**
+   * A process whose broker has died ends its lease, and must not die too if the file cannot be written, as with a full disk. Then the
+   * next commit tries again, and tells the error.
+   */
+  #removeEnded(): void {
+    for (const epoch of this.#ended) {
+      try {
+        this.#removeLeased(this.#sql.keysOfLease.all(epoch))
+      } catch {
+        return
+      }
+      this.#ended.delete(epoch)
+    }
+  }
+
+  #removeLeased(rows: readonly Row[]): void {
+    const deletes = rows.map((row) => textAt(row, 'key'))
+    if (deletes.length > 0) this.#write({ puts: [], deletes }, null)
+  }
+
+  #revisionOf(key: string): number {
+    const row = this.#sql.revisionOf.get(key)
+    return row === undefined ? 0 : numberAt(row, 'revision')
+  }
+
+  #write(request: Pick<CommitRequest, 'puts' | 'deletes'>, leaseEpoch: number | null): number {
+    const revision = this.#revision + 1
+    this.#database.exec('BEGIN IMMEDIATE')
+    try {
+      this.#writeChanges(request, { revision, leaseEpoch })
+      this.#sql.setRevision.run(revision)
+      this.#sql.compact.run(revision - this.#historyRevisionsMax)
+      this.#database.exec('COMMIT')
+    } catch (error) {
+      if (this.#database.isTransaction) this.#database.exec('ROLLBACK')
+      throw error
+    }
+    this.#revision = revision
+    this.#wake()
+    if (revision % FREE_PAGES_LOOK === 0) reservePages(this.#database)
+    return revision
+  }
+
+  #writeChanges(
+    request: Pick<CommitRequest, 'puts' | 'deletes'>,
+    to: { revision: number; leaseEpoch: number | null },
+  ): void {
+    let seq = 0
+    for (const { key, value } of request.puts) {
+      this.#sql.put.run(key, value, to.revision, to.leaseEpoch)
+      this.#sql.remember.run(to.revision, seq++, key, value)
+    }
+    for (const key of request.deletes) {
+      if (this.#sql.remove.run(key).changes > 0) this.#sql.remember.run(to.revision, seq++, key, null)
+    }
+    // A revision that changed nothing is in the history too, because a watch shows every revision.
+    if (seq === 0) this.#sql.remember.run(to.revision, seq, null, null)
+  }
+}
+
+type Row = { readonly [column: string]: unknown }
+type Statements = ReturnType<typeof prepare>
+
+function prepare(database: DatabaseSync) {
+  const sql = (text: string): StatementSync => database.prepare(text)
+  return {
+    read: sql('SELECT key, value, revision FROM entries WHERE substr(key, 1, ?) = ? ORDER BY key'),
+    revisionOf: sql('SELECT revision FROM entries WHERE key = ?'),
+    put: sql('INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?)'),
+    remove: sql('DELETE FROM entries WHERE key = ?'),
+    remember: sql('INSERT INTO history VALUES (?, ?, ?, ?)'),
+    historyAt: sql('SELECT key, value FROM history WHERE revision = ? ORDER BY seq'),
+    compact: sql('DELETE FROM history WHERE revision <= ?'),
+    counter: sql('SELECT value FROM counters WHERE name = ?'),
+    setRevision: sql("UPDATE counters SET value = ? WHERE name = 'revision'"),
+    nextLease: sql("UPDATE counters SET value = value + 1 WHERE name = 'lease' RETURNING value"),
+    leasedKeys: sql('SELECT key FROM entries WHERE lease IS NOT NULL'),
+    keysOfLease: sql('SELECT key FROM entries WHERE lease = ?'),
+  }
+}
+
+function changeOf(row: Row, revision: number): Change[] {
+  if (row['key'] === null) return []
+  return [{ key: textAt(row, 'key'), value: row['value'] === null ? null : textAt(row, 'value'), revision }]
+}
+
+function textAt(row: Row | undefined, column: string): string {
+  const value = row?.[column]
+  assert(typeof value === 'string', `Column ${column} of the metadata store is a text`)
+  return value
+}
+
+function numberAt(row: Row | undefined, column: string): number {
+  const value = row?.[column]
+  assert(typeof value === 'number', `Column ${column} of the metadata store is a number`)
+  return value
+}

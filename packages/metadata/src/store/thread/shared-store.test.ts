@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict'
+import { it } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { storeContract } from '../../testing/store-contract.ts'
+import { type MemoryContent, MemoryStore, memoryContent } from '../memory/memory-store.ts'
+import { StoreView } from '../memory/store-view.ts'
+import { type MetadataStore, StoreUnavailable } from '../metadata-store.ts'
+import { SharedStore } from './shared-store.ts'
+import type { StoreQuestion } from './store-calls.ts'
+import { StoreServer } from './store-server.ts'
+
+interface Sides {
+  readonly content: MemoryContent
+  readonly owned: MemoryStore
+  readonly server: StoreServer
+  readonly time: FakeTime
+  /** What the process asks is not heard. */
+  isSilent: boolean
+}
+
+const sides = new Map<MetadataStore, Sides>()
+
+/** A store whose questions and replies are copied as between two processes. */
+function share(owned: MemoryStore, content = memoryContent()): SharedStore {
+  const time = new FakeTime()
+  const copied = <Message>(take: (message: Message) => void) => {
+    return (message: Message) => void Promise.resolve(JSON.parse(JSON.stringify(message))).then(take)
+  }
+  const server: StoreServer = new StoreServer({
+    store: owned,
+    timers: time,
+    reply: copied((reply) => store.handle(reply)),
+  })
+  const ask = copied((question: StoreQuestion) => sides.get(store)!.isSilent || server.handle(question))
+  const store: SharedStore = new SharedStore({ isShared: true, clock: time, timers: time, ask })
+  sides.set(store, { content, owned, server, time, isSilent: false })
+  return store
+}
+
+storeContract('the store of another process', {
+  open: async (options) => {
+    const content = memoryContent()
+    return share(new MemoryStore({ content, ...options }), content)
+  },
+  reopenAfterCrash: async (store) => {
+    const { content, owned, server } = sides.get(store)!
+    await server[Symbol.asyncDispose]()
+    return share(owned, content)
+  },
+  endLease: async (store, lease) => sides.get(store)!.owned.loseLease(lease.epoch),
+  settle: async () => {},
+})
+
+const leased = { ifRevision: [], puts: [{ key: 'a', value: '1' }], deletes: [] }
+
+it('keeps the lease of a process that runs, for as long as it runs', async () => {
+  await using store = share(new MemoryStore())
+  const { time } = sides.get(store)!
+  const lease = await store.lease(9000)
+  await time.run(60_000)
+  assert.equal(lease.isLive(), true)
+  assert.equal((await store.commit({ ...leased, lease })).type, 'committed')
+})
+
+it('ends the lease of a process that is silent: first for that process, then for all', async () => {
+  const owned = new MemoryStore()
+  const store = share(owned)
+  const side = sides.get(store)!
+  const lease = await store.lease(9000)
+  await store.commit({ ...leased, lease })
+  side.isSilent = true
+  await side.time.run(9000)
+  assert.equal(lease.isLive(), false)
+  assert.equal((await owned.read('')).entries.length, 1)
+  await side.time.run(1000)
+  assert.equal((await owned.read('')).entries.length, 0)
+})
+
+it('does not end a lease because the owner of the store stood still', async () => {
+  await using store = share(new MemoryStore())
+  const { time } = sides.get(store)!
+  const lease = await store.lease(9000)
+  await store.commit({ ...leased, lease })
+  time.stall(8000)
+  await time.run(3000)
+  assert.equal(lease.isLive(), true)
+})
+
+it('ends the watches and leases of a process that has died, and no others', async () => {
+  const owned = new MemoryStore()
+  await using other = new StoreView(owned)
+  const store = share(owned)
+  const [dead, living] = [await store.lease(9000), await other.lease(9000)]
+  await store.commit({ ...leased, lease: dead })
+  await other.commit({ ifRevision: [], puts: [{ key: 'b', value: '1' }], deletes: [], lease: living })
+  await sides.get(store)!.server[Symbol.asyncDispose]()
+  const { entries } = await owned.read('')
+  assert.deepEqual(
+    entries.map(({ key }) => key),
+    ['b'],
+  )
+})
+
+it('tells errors of the store by their kind', async () => {
+  const owned = new MemoryStore()
+  await using store = share(owned)
+  owned.read = async () => {
+    throw new StoreUnavailable('Not now')
+  }
+  await assert.rejects(store.read(''), { name: 'StoreUnavailable', message: 'Not now' })
+})

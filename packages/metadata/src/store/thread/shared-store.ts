@@ -1,0 +1,206 @@
+/**
+ * A metadata store that another process or thread owns, and that is asked by messages. store-server.ts is the other side. The owner
+ * is the first process of `ottla start --brokers 3` for the brokers that run in processes of their own, and otherwise a thread of
+ * the broker's process (threaded-store.ts).
+ *
+ * A lease counts from the question that renewed it last. The owner counts later, so a lease always ends here first, and
+ * `isLive` is right at once after a pause of this process.
+ */
+import { assert, type Deferred, deferred } from '@ottla/base'
+import type { Clock, Timer, Timers } from '@ottla/base/time'
+import {
+  assertCommittable,
+  type CommitOutcome,
+  type CommitRequest,
+  type Lease,
+  type MetadataStore,
+  type Snapshot,
+  StoreBroken,
+  StoreUnavailable,
+  type WatchEvent,
+} from '../metadata-store.ts'
+import type { StoreCall, StoreCalls, StoreQuestion, StoreReply } from './store-calls.ts'
+
+export interface SharedStoreOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly ask: (question: StoreQuestion) => void
+  /** Whether several brokers ask the owner. */
+  readonly isShared: boolean
+  /** The time of every lease, whatever the caller asks for. Infinity: leases end with this store only. */
+  readonly leaseMs?: number
+  /** Called when this store has been disposed. */
+  readonly close?: () => Promise<void>
+}
+
+interface HeldLease {
+  readonly ttlMs: number
+  readonly lost: AbortController
+  endMs: number
+}
+
+interface Asked {
+  readonly call: StoreCall
+  readonly answer: Deferred<unknown>
+}
+
+/** Renewals during the time of a lease. */
+const RENEWALS = 6
+
+export class SharedStore implements MetadataStore {
+  readonly isShared: boolean
+  readonly #options: SharedStoreOptions
+  readonly #asked = new Map<number, Asked>()
+  readonly #leases = new Map<number, HeldLease>()
+  readonly #disposed = new AbortController()
+  /** The owner has ended, and this store with it. */
+  #failure: StoreBroken | null = null
+  #lastId = 0
+  #renewing: Timer | null = null
+
+  constructor(options: SharedStoreOptions) {
+    this.isShared = options.isShared
+    this.#options = options
+  }
+
+  /** Takes a reply of the owner. */
+  handle(reply: StoreReply): void {
+    if ('endedLease' in reply) return this.#lose(reply.endedLease)
+    const asked = this.#asked.get(reply.id)
+    this.#asked.delete(reply.id)
+    if ('error' in reply) asked?.answer.reject(errorOf(reply.error))
+    else asked?.answer.resolve(reply.answer)
+  }
+
+  /** The owner has ended. All calls reject from now on. */
+  fail(error: StoreBroken): void {
+    this.#failure ??= error
+    this.#renewing?.cancel()
+    for (const epoch of [...this.#leases.keys()]) this.#lose(epoch)
+    this.#abandon(error)
+  }
+
+  async read(prefix: string, options: { signal?: AbortSignal } = {}): Promise<Snapshot> {
+    options.signal?.throwIfAborted()
+    return await this.#ask('read', { prefix })
+  }
+
+  async commit(request: CommitRequest): Promise<CommitOutcome> {
+    assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
+    assertCommittable(request)
+    const { lease, ...changes } = request
+    if (lease?.isLive() === false) return { type: 'conflict' }
+    return await this.#ask('commit', { changes, lease: lease?.epoch ?? null })
+  }
+
+  async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    const ended = AbortSignal.any([signal, this.#disposed.signal])
+    const watch = ++this.#lastId
+    const end = (): void => this.#tell('unwatch', { watch })
+    ended.addEventListener('abort', end, { once: true })
+    try {
+      while (!ended.aborted) {
+        const event = await this.#ask('next', { watch, after })
+        if (event === null || ended.aborted) return
+        yield event
+        if (event.type === 'compacted') return
+      }
+    } finally {
+      ended.removeEventListener('abort', end)
+      if (!ended.aborted) end()
+    }
+  }
+
+  async lease(askedTtlMs: number): Promise<Lease> {
+    const ttlMs = this.#options.leaseMs ?? askedTtlMs
+    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    const askedMs = this.#options.clock.monotonicMs()
+    const epoch = await this.#ask('lease', { ttlMs })
+    const held: HeldLease = { ttlMs, lost: new AbortController(), endMs: askedMs + ttlMs }
+    this.#leases.set(epoch, held)
+    this.#renewLater()
+    const release = () => this.#release(epoch)
+    return { epoch, lost: held.lost.signal, isLive: () => this.#isLive(epoch), release, [Symbol.asyncDispose]: release }
+  }
+
+  /** Does nothing: the history has a fixed length. */
+  async compact(): Promise<void> {}
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#disposed.signal.aborted) return
+    this.#disposed.abort()
+    this.#renewing?.cancel()
+    await Promise.all([...this.#leases.keys()].map((epoch) => this.#release(epoch)))
+    await this.#options.close?.()
+    this.#abandon(null)
+  }
+
+  #ask<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): Promise<StoreCalls[Call]['answer']> {
+    if (this.#failure !== null) return Promise.reject(this.#failure)
+    const id = ++this.#lastId
+    const answer = deferred<StoreCalls[Call]['answer']>()
+    this.#asked.set(id, { call, answer: answer as Deferred<unknown> })
+    this.#options.ask({ id, call, ask } as StoreQuestion)
+    return answer.promise
+  }
+
+  /** The owner answers no more. The error is null if this store has been disposed: watches end then without an error. */
+  #abandon(error: StoreBroken | null): void {
+    for (const { call, answer } of this.#asked.values()) {
+      if (call === 'commit') answer.resolve({ type: 'unknown' } satisfies CommitOutcome)
+      else if (error === null) answer.resolve(null)
+      else answer.reject(error)
+    }
+    this.#asked.clear()
+  }
+
+  /** Asks without interest in the answer. If the owner has ended, there is nothing to tell it. */
+  #tell<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): void {
+    this.#ask(call, ask).catch(() => {})
+  }
+
+  #isLive(epoch: number): boolean {
+    const held = this.#leases.get(epoch)
+    if (held === undefined) return false
+    if (this.#options.clock.monotonicMs() < held.endMs) return true
+    // The owner may not have ended it yet. Its keys must not outlive what this broker believes.
+    void this.#release(epoch)
+    return false
+  }
+
+  async #release(epoch: number): Promise<void> {
+    if (!this.#leases.has(epoch)) return
+    this.#lose(epoch)
+    await this.#ask('release', { lease: epoch })
+  }
+
+  #lose(epoch: number): void {
+    const held = this.#leases.get(epoch)
+    this.#leases.delete(epoch)
+    held?.lost.abort()
+  }
+
+  #renewLater(): void {
+    this.#renewing?.cancel()
+    if (this.#leases.size === 0 || this.#disposed.signal.aborted) return
+    const shortestMs = Math.min(...Array.from(this.#leases.values(), ({ ttlMs }) => ttlMs))
+    if (shortestMs === Number.POSITIVE_INFINITY) return
+    this.#renewing = this.#options.timers.after(shortestMs / RENEWALS, () => {
+      void this.#renew()
+      this.#renewLater()
+    })
+  }
+
+  async #renew(): Promise<void> {
+    const askedMs = this.#options.clock.monotonicMs()
+    const renewed = [...this.#leases].filter(([epoch]) => this.#isLive(epoch))
+    await this.#ask('renew', null)
+    for (const [, held] of renewed) held.endMs = askedMs + held.ttlMs
+  }
+}
+
+function errorOf({ name, message }: { readonly name: string; readonly message: string }): Error {
+  if (name === 'StoreUnavailable') return new StoreUnavailable(message)
+  if (name === 'StoreBroken') return new StoreBroken(message)
+  return new Error(`The metadata store: ${message}`)
+}

@@ -1,0 +1,127 @@
+/**
+ * Answers the questions of another process or thread from the store that this one owns. shared-store.ts is the other side.
+ *
+ * The leases of the broker end when its process ends, and when nothing was heard of it for the time of a lease. That time is
+ * counted in looks of this event loop. So a broker does not lose its lease because this process was busy or paused.
+ */
+import type { Timer, Timers } from '@ottla/base/time'
+import { StoreView } from '../memory/store-view.ts'
+import type { Lease, MetadataStore, WatchEvent } from '../metadata-store.ts'
+import type { StoreCall, StoreCalls, StoreQuestion, StoreReply } from './store-calls.ts'
+
+export interface StoreServerOptions {
+  /** Outlives this server. */
+  readonly store: MetadataStore
+  readonly timers: Timers
+  readonly reply: (reply: StoreReply) => void
+}
+
+/** Looks during the time of a lease. */
+const LOOKS = 12
+
+interface HeldLease {
+  readonly lease: Lease
+  /** Looks since the broker was heard. */
+  silentLooks: number
+  timer: Timer | null
+}
+
+interface Watch {
+  readonly events: AsyncIterator<WatchEvent>
+  readonly stop: AbortController
+}
+
+export class StoreServer implements AsyncDisposable {
+  readonly #options: StoreServerOptions
+  readonly #view: StoreView
+  readonly #leases = new Map<number, HeldLease>()
+  readonly #watches = new Map<number, Watch>()
+
+  constructor(options: StoreServerOptions) {
+    this.#options = options
+    this.#view = new StoreView(options.store)
+  }
+
+  /** Takes a question of the broker. */
+  handle(question: StoreQuestion): void {
+    for (const held of this.#leases.values()) held.silentLooks = 0
+    void this.#reply(question)
+  }
+
+  /** The broker has ended: so do its leases and watches. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#view[Symbol.asyncDispose]()
+  }
+
+  async #reply(question: StoreQuestion): Promise<void> {
+    const { id } = question
+    try {
+      this.#options.reply({ id, answer: await this.#answer(question) })
+    } catch (error) {
+      const { name, message } = error as Error
+      this.#options.reply({ id, error: { name, message } })
+    }
+  }
+
+  async #answer(question: StoreQuestion): Promise<StoreCalls[StoreCall]['answer']> {
+    switch (question.call) {
+      case 'read':
+        return await this.#view.read(question.ask.prefix)
+      case 'commit':
+        return await this.#commit(question.ask)
+      case 'next':
+        return await this.#next(question.ask)
+      case 'unwatch':
+        this.#watches.get(question.ask.watch)?.stop.abort()
+        this.#watches.delete(question.ask.watch)
+        return null
+      case 'lease':
+        return await this.#grant(question.ask.ttlMs)
+      case 'release':
+        await this.#leases.get(question.ask.lease)?.lease.release()
+        return null
+      case 'renew':
+        return null
+    }
+  }
+
+  async #commit({ changes, lease }: StoreCalls['commit']['ask']): Promise<StoreCalls['commit']['answer']> {
+    if (lease === null) return await this.#view.commit(changes)
+    const held = this.#leases.get(lease)
+    return held === undefined ? { type: 'conflict' } : await this.#view.commit({ ...changes, lease: held.lease })
+  }
+
+  async #next({ watch, after }: StoreCalls['next']['ask']): Promise<WatchEvent | null> {
+    const { events } = this.#watches.get(watch) ?? this.#watch(watch, after)
+    const next = await events.next()
+    return next.done === true ? null : next.value
+  }
+
+  #watch(id: number, after: number): Watch {
+    const stop = new AbortController()
+    const watch = { events: this.#view.watch(after, { signal: stop.signal })[Symbol.asyncIterator](), stop }
+    this.#watches.set(id, watch)
+    return watch
+  }
+
+  async #grant(ttlMs: number): Promise<number> {
+    const lease = await this.#view.lease(ttlMs)
+    const held: HeldLease = { lease, silentLooks: 0, timer: null }
+    this.#leases.set(lease.epoch, held)
+    const ended = (): void => {
+      held.timer?.cancel()
+      this.#leases.delete(lease.epoch)
+      this.#options.reply({ endedLease: lease.epoch })
+    }
+    lease.lost.addEventListener('abort', ended, { once: true })
+    if (ttlMs !== Number.POSITIVE_INFINITY) this.#look(held, ttlMs / LOOKS)
+    return lease.epoch
+  }
+
+  #look(held: HeldLease, pauseMs: number): void {
+    held.timer = this.#options.timers.after(pauseMs, () => {
+      if (held.silentLooks++ < LOOKS) this.#look(held, pauseMs)
+      else void held.lease.release()
+    })
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The thread that holds the SQLite file of the metadata store: SQLite waits for the disk in each commit, and the event loop of a
+ * broker must not. threaded-store.ts is the other side.
+ */
+import { NodeDisk } from '@ottla/base/disk'
+import { serveBackgroundThread } from '@ottla/base/threads'
+import { systemTimers } from '@ottla/base/time'
+import { openSqliteStore, type SqliteStore } from '../sqlite-store.ts'
+import type { StoreQuestion, StoreReply } from './store-calls.ts'
+import { StoreServer } from './store-server.ts'
+
+/** The first message. */
+export interface OpenStoreFile {
+  readonly path: string
+  readonly historyRevisionsMax: number | undefined
+}
+
+export type ToStoreThread = OpenStoreFile | StoreQuestion | 'close'
+
+/** The thread says `opened` or why it cannot open the file, then replies to questions, and says `closed` at last. */
+export type FromStoreThread = StoreReply | 'opened' | 'closed' | { readonly cannotOpen: string }
+
+serveBackgroundThread((host) => {
+  const tell = (message: FromStoreThread): void => host.post(message)
+  host.onMessage = (message) => {
+    try {
+      const store = openSqliteStore({ ...(message as OpenStoreFile), disk: new NodeDisk() })
+      host.onMessage = serve(store, tell)
+      tell('opened')
+    } catch (error) {
+      tell({ cannotOpen: (error as Error).message })
+    }
+  }
+})
+
+function serve(store: SqliteStore, tell: (message: FromStoreThread) => void): (message: unknown) => void {
+  const server = new StoreServer({ store, timers: systemTimers, reply: tell })
+  const close = async (): Promise<void> => {
+    await server[Symbol.asyncDispose]()
+    await store[Symbol.asyncDispose]()
+    tell('closed')
+  }
+  return (message) => {
+    if (message === 'close') void close()
+    else server.handle(message as StoreQuestion)
+  }
+}

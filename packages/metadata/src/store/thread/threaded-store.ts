@@ -1,0 +1,84 @@
+/**
+ * The metadata store of the brokers of one machine: an SQLite file that a thread of this process holds (store-thread.ts). So no
+ * change of topics or settings stops the event loop while the disk is slow.
+ */
+import { type Deferred, deferred } from '@ottla/base'
+import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
+import type { Clock, Timers } from '@ottla/base/time'
+import { type MetadataStore, StoreBroken } from '../metadata-store.ts'
+import { SharedStore } from './shared-store.ts'
+import type { FromStoreThread, OpenStoreFile, ToStoreThread } from './store-thread.ts'
+
+/** Of the SQLite file, in the first log directory. */
+const FILE_NAME = 'metadata.sqlite'
+
+export interface ThreadedStoreOptions {
+  /** The directory of the SQLite file, which is created if it is missing. */
+  readonly directory: string
+  readonly clock: Clock
+  readonly timers: Timers
+  /** The length of the history for watches. Default: HISTORY_REVISIONS_MAX. */
+  readonly historyRevisionsMax?: number
+}
+
+/**
+ * Opens one store, and ends with it. The thread starts at once: a process that makes it before it loads the code of a broker does not
+ * wait for it.
+ */
+export class StoreThread {
+  readonly #thread: BackgroundThread
+  readonly #opened: Deferred<void> = deferred()
+  readonly #closed: Deferred<void> = deferred()
+  #store: SharedStore | null = null
+
+  constructor(threads: BackgroundThreads) {
+    this.#opened.promise.catch(() => {})
+    this.#thread = threads.start(new URL('./store-thread.ts', import.meta.url), {
+      data: null,
+      onMessage: (message) => this.#hear(message as FromStoreThread),
+      onFailure: (error) => this.#fail(new StoreBroken(`The thread of the metadata store has ended: ${error.stack}`)),
+    })
+  }
+
+  /** Called once. Throws StoreBroken if the file is no metadata store, or has a later form. */
+  async open({ directory, clock, timers, historyRevisionsMax }: ThreadedStoreOptions): Promise<MetadataStore> {
+    // The program must not end while its broker starts or stops, and waits for the store.
+    this.#thread.keepProcess()
+    // The broker and the thread end together, so no lease ends because of a pause of the process.
+    const leaseMs = Number.POSITIVE_INFINITY
+    const ask = (message: ToStoreThread): void => this.#thread.post(message)
+    this.#store = new SharedStore({ isShared: false, clock, timers, ask, close: () => this.#close(), leaseMs })
+    ask({ path: `${directory}/${FILE_NAME}`, historyRevisionsMax } satisfies OpenStoreFile)
+    try {
+      await this.#opened.promise
+      return this.#store
+    } catch (error) {
+      await this.#thread[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  /** Ends the thread, for a caller that opens no store. */
+  async discard(): Promise<void> {
+    await this.#thread[Symbol.asyncDispose]()
+  }
+
+  #hear(message: FromStoreThread): void {
+    if (message === 'opened') this.#opened.resolve()
+    else if (message === 'closed') this.#closed.resolve()
+    else if ('cannotOpen' in message) this.#opened.reject(new StoreBroken(message.cannotOpen))
+    else this.#store!.handle(message)
+  }
+
+  #fail(error: StoreBroken): void {
+    this.#opened.reject(error)
+    this.#store?.fail(error)
+    this.#closed.resolve()
+  }
+
+  async #close(): Promise<void> {
+    this.#thread.post('close' satisfies ToStoreThread)
+    await this.#closed.promise
+    await this.#thread[Symbol.asyncDispose]()
+  }
+}

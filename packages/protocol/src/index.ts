@@ -1,0 +1,73 @@
+/** Frames, the codec of message tables, error codes, and the enumerations of ACLs and quotas. */
+export {
+  ACL_OPERATIONS,
+  ACL_PATTERN_TYPES,
+  ACL_PERMISSIONS,
+  ACL_RESOURCE_TYPES,
+  type Acl,
+  type AclFilter,
+  type AclOperationName,
+  type AclPermission,
+  type AclResourceType,
+  ANY,
+  isOfClients,
+  MATCH,
+  nameOfCode,
+} from './acls.ts'
+export { DecodeError, elementsMax, Reader, Writer, ZERO_UUID } from './bytes.ts'
+export {
+  type AnyApi,
+  type DataInputOf,
+  DataMessage,
+  type DataOf,
+  data,
+  decode,
+  encode,
+  type RequestInputOf,
+  type RequestOf,
+  type ResponseInputOf,
+  type ResponseOf,
+  type VersionRange,
+} from './codec.ts'
+export { ConsumerProtocolAssignment, ConsumerProtocolSubscription } from './embedded/consumer-protocol.ts'
+export {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  errorName,
+  errorWithoutStack,
+  isErrorName,
+  ProtocolError,
+} from './errors.ts'
+export {
+  correlationIdOf,
+  decodeRequestBody,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  type RequestHeader,
+  readRequestHeader,
+  readResponseHeader,
+  responseHeaderVersion,
+} from './frame.ts'
+export {
+  ADDRESS_QUOTA_NAMES,
+  CLIENT_QUOTA_NAMES,
+  QUOTA_ENTITY_TYPES,
+  type QuotaEntity,
+  type QuotaEntityType,
+  type QuotaName,
+} from './quotas.ts'
+export {
+  array,
+  type Field,
+  type FieldType,
+  type Input,
+  int32,
+  isPresent,
+  type Output,
+  string,
+  type Table,
+} from './types.ts'
+export { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from './versioned.ts'
+export { EncodeError, type Uuid } from './wire.ts'

@@ -1,0 +1,87 @@
+/** Record batches: reading, building, checksums and compression. */
+
+export {
+  assignOffset,
+  BATCH_INCOMPLETE,
+  BATCH_MALFORMED,
+  BATCH_OVERHEAD,
+  type BatchHeader,
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchBaseTimestamp,
+  batchCrc,
+  batchesIn,
+  batchLastOffset,
+  batchLastOffsetDelta,
+  batchLastSequence,
+  batchLeaderEpoch,
+  batchMagic,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSize,
+  checkCrc,
+  compressionOf,
+  DELETE_HORIZON_FLAG,
+  emptiedBatch,
+  endOffsetOf,
+  exactTimestamp,
+  hasDeleteHorizon,
+  hasMaxTimestamp,
+  headerToRewrite,
+  isControl,
+  isLogAppendTime,
+  isTransactional,
+  LOG_APPEND_TIME_FLAG,
+  LOG_OVERHEAD,
+  MAGIC_V2,
+  type NewBatchHeader,
+  nextBatchAt,
+  readBatchHeader,
+  sealCrc,
+  setMaxTimestamp,
+  writeBatchHeader,
+} from './batch.ts'
+export {
+  BatchBuilder,
+  type BatchFields,
+  buildEmptyBatch,
+  buildEndTransactionBatch,
+  buildMirrorEndBatch,
+  type NewRecord,
+  type NewRecordHeader,
+  type RecordBytes,
+} from './batch-builder.ts'
+export {
+  CODECS,
+  type Codec,
+  type Compression,
+  codecOf,
+  compress,
+  compressInPieces,
+  compressInPool,
+  compressionNumber,
+  DecompressionError,
+  decompress,
+  MissingModuleError,
+  Scratch,
+} from './compression.ts'
+export { endedMirrorOf, isMirrorEnd, readControlRecord, withoutMirrorEnds } from './control.ts'
+export { crc32c } from './crc32c.ts'
+export { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
+export { partitionForKey } from './murmur2.ts'
+export {
+  DECOMPRESSED_BYTES_MAX,
+  type LogRecord,
+  type RecordHeader,
+  RecordReader,
+  readRecords,
+  recordsOf,
+  recordsSection,
+  type ScanVerdict,
+  scanRecords,
+} from './record.ts'
+export { faultText, RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
+export { readVarlong64, varintBytes, writeVarint, writeVarlong64 } from './varint.ts'

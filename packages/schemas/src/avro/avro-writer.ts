@@ -1,0 +1,373 @@
+/**
+ * Encodes values of a program into Avro's binary form. A schema becomes functions once. A value that does not fit is an error that names
+ * the field, and so is a field that the schema does not have: it would be lost.
+ */
+import { nearest } from '@ottla/base'
+import { msOfDate } from '@ottla/base/time'
+import { ByteReader } from '../byte-reader.ts'
+import { ByteWriter } from '../byte-writer.ts'
+import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
+import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
+import { plainValues } from '../plain-values.ts'
+import { timeFromText } from '../time-text.ts'
+import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import type { StoredTime } from '../value-maker.ts'
+import { defaultBytes } from './avro-defaults.ts'
+import { avroReader } from './avro-reader.ts'
+import type {
+  AvroField,
+  AvroType,
+  EnumType,
+  FixedType,
+  Logical,
+  PrimitiveType,
+  RecordType,
+  UnionType,
+} from './avro-schema.ts'
+
+/** Throws ValueError if the value has another type. What was written before is of no use then. */
+export type Write = (to: ByteWriter, value: unknown) => void
+
+const INT_MIN = -(2 ** 31)
+const INT_MAX = 2 ** 31 - 1
+const LONG_BITS = 64
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
+
+export function avroWriter(type: AvroType): Write {
+  // Confluent's serializers write the bytes as they are if they are the whole value.
+  if (type.kind === 'bytes' && type.logical === null) return (to, value) => to.bytes(bytesFrom(value))
+  return new Compiler().write(type)
+}
+
+class Compiler {
+  /** A record may hold itself. */
+  readonly #records = new Map<RecordType, { write: Write | null }>()
+
+  write(type: AvroType): Write {
+    switch (type.kind) {
+      case 'record':
+        return this.#record(type)
+      case 'array':
+        return this.#list(type.items)
+      case 'map':
+        return this.#map(type.values)
+      case 'union':
+        return this.#union(type)
+      case 'enum':
+        return symbolWriter(type)
+      case 'fixed':
+        return fixedWriter(type)
+      default:
+        return primitiveWriter(type)
+    }
+  }
+
+  #record(type: RecordType): Write {
+    const known = this.#records.get(type)
+    if (known !== undefined) return (to, value) => known.write!(to, value)
+    const entry: { write: Write | null } = { write: null }
+    this.#records.set(type, entry)
+    const fields = type.fields.map((field) => ({ name: field.name, write: this.#field(field) }))
+    const names = new Set(fields.map(({ name }) => name))
+    entry.write = (to, value) => {
+      if (!isRecord(type, value)) throw wrongType(`an object (${type.name})`, value)
+      for (const name in value) if (!names.has(name) && value[name] !== undefined) throw unknownField(name, type)
+      for (const { name, write } of fields) {
+        try {
+          write(to, value[name])
+        } catch (error) {
+          throw errorWithin(name, error)
+        }
+      }
+    }
+    return entry.write
+  }
+
+  /**
+   * A field that is missing has its default. Without one it is null, if the schema allows that. A default that does not fit its type is an
+   * error only when it is used.
+   */
+  #field(field: AvroField): Write {
+    const write = this.write(field.type)
+    if (field.default === undefined) return write
+    let bytes: Buffer | undefined
+    return (to, value) => {
+      if (value !== undefined) return write(to, value)
+      bytes ??= defaultBytes(field)
+      to.bytes(bytes)
+    }
+  }
+
+  #list(items: AvroType): Write {
+    const write = this.write(items)
+    return (to, value) => {
+      if (!Array.isArray(value)) throw wrongType('a list', value)
+      if (value.length > 0) to.zigzag(value.length)
+      for (let i = 0; i < value.length; i++) {
+        try {
+          write(to, value[i])
+        } catch (error) {
+          throw errorWithin(i, error)
+        }
+      }
+      to.zigzag(0)
+    }
+  }
+
+  #map(values: AvroType): Write {
+    const write = this.write(values)
+    return (to, value) => {
+      if (!hasProperties(value)) throw wrongType('an object', value)
+      const entries = Object.entries(value).filter(([, item]) => item !== undefined)
+      if (entries.length > 0) to.zigzag(entries.length)
+      for (const [name, item] of entries) {
+        try {
+          to.text(utf8Text(name))
+          write(to, item)
+        } catch (error) {
+          throw errorWithin(name, error)
+        }
+      }
+      to.zigzag(0)
+    }
+  }
+
+  #union(type: UnionType): Write {
+    const writers = type.branches.map((branch) => this.write(branch))
+    const branchOf = branchChooser(type, writers)
+    const names = type.names.map((name, index) => ({ short: name, full: fullName(type.branches[index]!) }))
+    const hasNames = names.some(({ short }) => short !== null)
+    return (to, value) => {
+      const isNamed = hasNames && hasProperties(value)
+      const key = isNamed ? onlyKey(value) : null
+      const index = isNamed
+        ? names.findIndex(({ short, full }) => short !== null && key !== null && (short === key || full === key))
+        : branchOf(value)
+      if (index < 0) throw wrongType(isNamed ? `one of ${choices(type)}` : unionText(type), value)
+      to.zigzag(index)
+      writers[index]!(to, isNamed ? value[key!] : value)
+    }
+  }
+}
+
+/** Returns the index of the branch for a value, or −1. A branch that returns the value unchanged goes before one that converts it. */
+function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
+  const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
+  const hasChoice = branches.filter(({ kind }) => kind !== 'null').length > 1
+  const unchanged = tests.map(({ branch, index, fits }) => {
+    const comesBack = hasChoice ? roundTripTest(branch, writers[index]!) : null
+    return { branch, index, fits: comesBack === null ? fits : (value: unknown) => fits(value) && comesBack(value) }
+  })
+  // A double or a decimal keeps all digits of a number, a float does not.
+  const order = [unchanged, tests].flatMap((some) => {
+    return some.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
+  })
+  return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
+}
+
+/** For values that fit the type. Null if the type converts none. The values of a logical type are texts or Dates. */
+function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
+  if (type.kind === 'float') return (value) => Math.fround(value as number) === value
+  if (!('logical' in type) || type.logical === null) return null
+  const read = avroReader(plainValues('bigint'), type)
+  const to = new ByteWriter()
+  return (value) => {
+    if (typeof value !== 'string') return msOfDate(value) !== null
+    write(to, value)
+    const bytes = to.take()
+    try {
+      return read(new ByteReader(bytes)) === value
+    } catch {
+      return false
+    }
+  }
+}
+
+/** Fields are read by name, so an Error keeps its content in a record that has a `message`. */
+function isRecord({ fields }: RecordType, value: unknown): value is Properties {
+  return hasProperties(value) || (tagOf(value) === 'Error' && fields.some(({ name }) => name === 'message'))
+}
+
+function fullName(type: AvroType): string | null {
+  return type.kind === 'record' ? type.name : null
+}
+
+function onlyKey(value: Properties): string | null {
+  const [key, ...others] = Object.keys(value)
+  return key === undefined || others.length > 0 ? null : key
+}
+
+function choices({ names }: UnionType): string {
+  return names.flatMap((name) => (name === null ? [] : [`{ ${name}: … }`])).join(', ')
+}
+
+function unionText({ branches }: UnionType): string {
+  return branches.map((branch) => ('name' in branch ? branch.name : branch.kind)).join(' or ')
+}
+
+/** Whether a value may be of this type, by a look at its outside. */
+function testOf(type: AvroType): (value: unknown) => boolean {
+  switch (type.kind) {
+    case 'null':
+      return (value) => value === null || value === undefined
+    case 'array':
+      return Array.isArray
+    case 'record':
+      return (value) => isRecord(type, value)
+    case 'map':
+      return hasProperties
+    case 'enum':
+      return (value) => type.symbols.includes(value as string)
+    case 'union':
+      // Avro has no unions within unions.
+      return () => false
+    case 'fixed':
+      return partlessTest(fixedWriter(type), type)
+    default:
+      return partlessTest(primitiveWriter(type), type)
+  }
+}
+
+const TYPES: Readonly<Partial<Record<AvroType['kind'], string>>> = {
+  boolean: 'boolean',
+  string: 'string',
+  float: 'number',
+  double: 'number',
+}
+
+/** A type without parts: its writer says whether the value fits, and writes to nowhere. An error takes longer than a look. */
+function partlessTest(write: Write, { kind, logical }: PrimitiveType | FixedType): (value: unknown) => boolean {
+  const needed = logical === null ? TYPES[kind] : undefined
+  if (needed !== undefined) return (value) => typeof value === needed
+  return (value) => value !== null && value !== undefined && fits(write, value)
+}
+
+const NOWHERE = { byte() {}, zigzag() {}, float() {}, double() {}, bytes() {}, text() {} } as unknown as ByteWriter
+
+function fits(write: Write, value: unknown): boolean {
+  try {
+    write(NOWHERE, value)
+    return true
+  } catch {
+    return false
+  }
+}
+
+function symbolWriter({ name, symbols }: EnumType): Write {
+  const places = new Map(symbols.map((symbol, index) => [symbol, index]))
+  return (to, value) => {
+    const place = places.get(value as string)
+    if (place === undefined) throw wrongType(`one of ${symbols.join(', ')} (${name})`, value)
+    to.zigzag(place)
+  }
+}
+
+function fixedWriter({ name, size, logical }: FixedType): Write {
+  return (to, value) => {
+    const bytes = logical === null ? bytesFrom(value) : fixedBytes(logical, size, value)
+    if (bytes.length !== size) throw new ValueError(`${size} bytes are needed (${name}), not ${bytes.length}`)
+    to.bytes(bytes)
+  }
+}
+
+function fixedBytes(logical: Logical, size: number, value: unknown): Uint8Array {
+  if (logical.as === 'uuid') return Buffer.from(uuidFrom(value).replaceAll('-', ''), 'hex')
+  const bytes = decimalBytes(logical, value)
+  // The sign goes on to the left.
+  return Buffer.concat([Buffer.alloc(Math.max(0, size - bytes.length), bytes[0]! > 127 ? 255 : 0), bytes])
+}
+
+function primitiveWriter({ kind, logical }: PrimitiveType): Write {
+  switch (kind) {
+    case 'null':
+      return (_, value) => {
+        if (value !== null && value !== undefined) throw wrongType('null', value)
+      }
+    case 'boolean':
+      return (to, value) => {
+        if (typeof value !== 'boolean') throw wrongType('true or false', value)
+        to.byte(value ? 1 : 0)
+      }
+    case 'int':
+    case 'long':
+      return integerWriter(kind, logical)
+    case 'float':
+    case 'double':
+      return numberWriter(kind)
+    case 'bytes':
+      return (to, value) => {
+        const bytes = logical === null ? bytesFrom(value) : decimalBytes(logical, value)
+        to.zigzag(bytes.length)
+        to.bytes(bytes)
+      }
+    default:
+      return logical === null ? (to, value) => to.text(utf8Text(value)) : (to, value) => to.text(uuidFrom(value))
+  }
+}
+
+function integerWriter(kind: 'int' | 'long', logical: Logical | null): Write {
+  if (logical?.as === 'time') return (to, value) => to.zigzag(storedTime(logical.time, kind, value))
+  return (to, value) => to.zigzag(integerFrom(value, kind))
+}
+
+function integerFrom(value: unknown, kind: 'int' | 'long'): number | bigint {
+  if (kind === 'int') {
+    if (Number.isInteger(value) && Number(value) >= INT_MIN && Number(value) <= INT_MAX) return value as number
+    throw wrongType('a whole number with 32 bits', value)
+  }
+  if (Number.isSafeInteger(value)) return value as number
+  if (typeof value === 'bigint' && BigInt.asIntN(LONG_BITS, value) === value) return value
+  throw wrongType('a whole number with 64 bits', value)
+}
+
+/** As plain-values.ts gives it, or the stored integer itself. */
+function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): number | bigint {
+  const ms = time.of === 'instant' ? msOfDate(value) : null
+  if (ms !== null || typeof value === 'string') {
+    const stored = ms === null ? timeOfText(value as string, time) : BigInt(ms) * 10n ** BigInt(time.digits - 3)
+    if (BigInt.asIntN(LONG_BITS, stored) !== stored) throw new ValueError('the time is out of range for its type')
+    return stored
+  }
+  if (typeof value === 'number' || typeof value === 'bigint') return integerFrom(value, kind)
+  throw wrongType(time.of === 'instant' ? 'a Date' : `a ${time.of === 'date' ? 'date' : 'time'} as text`, value)
+}
+
+/** Digits are the stored integer of a timestamp. For a date they are ambiguous: `20260501`. */
+function timeOfText(text: string, time: StoredTime): bigint {
+  const isTimestamp = time.of === 'instant' || time.of === 'local'
+  return isTimestamp && /^-?\d{1,19}$/.test(text) ? BigInt(text) : timeFromText(text, time)
+}
+
+function numberWriter(kind: 'float' | 'double'): Write {
+  if (kind === 'float') return (to, value) => to.float(float32(value))
+  return (to, value) => {
+    if (typeof value !== 'number') throw wrongType('a number', value)
+    to.double(value)
+  }
+}
+
+function bytesFrom(value: unknown): Uint8Array {
+  if (value instanceof Uint8Array) return value
+  throw wrongType('a Buffer', value)
+}
+
+function uuidFrom(value: unknown): string {
+  if (typeof value === 'string' && UUID.test(value)) return value
+  throw wrongType('a UUID', value)
+}
+
+function decimalBytes(logical: Logical, value: unknown): Buffer {
+  if (logical.as !== 'decimal' || (typeof value !== 'string' && typeof value !== 'number')) {
+    throw wrongType('a decimal number as text', value)
+  }
+  const { scale, precision } = logical
+  const unscaled = decimalFromText(String(value), scale)
+  if (String(unscaled).replace('-', '').length > precision) throw wrongType(`a number of ${precision} digits`, value)
+  return bytesOfInteger(unscaled)
+}
+
+function unknownField(name: string, type: RecordType): ValueError {
+  const names = type.fields.map((field) => field.name)
+  const meant = nearest(name, names)
+  return new ValueError(`${type.name} has no such field${meant === null ? '' : `: did you mean "${meant}"?`}`, [name])
+}

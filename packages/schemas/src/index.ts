@@ -1,0 +1,18 @@
+/** Confluent's wire format, and what the schema types share. Each type has its own entry point, because its parser is large. */
+export { ByteReader, FormatError } from './byte-reader.ts'
+export { decimalText } from './decimal-text.ts'
+export { isInstance, tagOf } from './exact-values.ts'
+export type { Longs } from './plain-values.ts'
+export {
+  type Decode,
+  InvalidSchemaError,
+  type KindOptions,
+  type ReferencedSchema,
+  type RegisteredSchema,
+  type SchemaKind,
+  type SchemaType,
+  type SchemaWriter,
+} from './schema-kind.ts'
+export { timeText } from './time-text.ts'
+export { uuidText, type ValueMaker } from './value-maker.ts'
+export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'

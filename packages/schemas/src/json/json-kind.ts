@@ -1,0 +1,199 @@
+/**
+ * JSON Schema with a schema registry. ajv checks values when they are sent, and when they are read as a given schema. Records come from
+ * anybody, so no check may take for ever: patterns run in linear time (`re2js`), and so does `uniqueItems`.
+ */
+import { LazyModule } from '@ottla/base'
+import { msOfDate } from '@ottla/base/time'
+import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv'
+import { Ajv2019 } from 'ajv/dist/2019.js'
+import { Ajv2020 } from 'ajv/dist/2020.js'
+import { type ByteReader, FormatError } from '../byte-reader.ts'
+import { hasProperties, isInstance, tagOf } from '../exact-values.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
+import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+
+/** A number holds every literal with up to 15 digits and an exponent of up to two. */
+const LONG_LITERAL = /[\d.]{16}|\d[eE][+-]?\d{3}/
+/** Of `toExponential`. */
+const DIGITS_MAX = 101
+/** Enough to identify any double. */
+const DOUBLE_DIGITS = 17
+/** Smaller doubles have fewer digits. */
+const NORMAL_MIN = 2 ** -1022
+const BOXES = new Set(['String', 'Number', 'Boolean'])
+const SHOWN_LENGTH_MAX = 40
+
+type Json = Readonly<Record<string, unknown>>
+
+const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const re2js = new LazyModule<typeof import('re2js')>('re2js')
+
+export class JsonKind implements SchemaKind {
+  readonly type = 'JSON'
+  readonly #validate: ValidateFunction | null
+
+  constructor({ wanted }: KindOptions) {
+    this.#validate = wanted === null ? null : validator(wanted)
+  }
+
+  writer(schema: RegisteredSchema): SchemaWriter {
+    const validate = validator(schema)
+    const { title } = jsonOf(schema.text) as { title?: unknown }
+    const encode = (value: unknown): Buffer => {
+      const text = stringifyExactly(value)
+      // As its readers get it: a Date is a text there.
+      check(validate, JSON.parse(text))
+      return Buffer.from(text)
+    }
+    return { recordName: typeof title === 'string' ? title : null, place: NO_PLACE, encode }
+  }
+
+  /** The schema that was written is not needed to read JSON. */
+  reader(): Decode {
+    return (_head: ByteReader, body: ByteReader) => {
+      const value = parseExactly(UTF8.decode(body.take(body.left)))
+      if (this.#validate !== null) check(this.#validate, value)
+      return value
+    }
+  }
+}
+
+function validator({ text, references }: RegisteredSchema): ValidateFunction {
+  const { $schema: draft = '', ...schema } = jsonOf(text)
+  const options: Options = {
+    strict: false,
+    validateFormats: false,
+    logger: false,
+    code: { regExp: Object.assign(linearPattern, { code: '' }) },
+  }
+  const ajv = newAjv(String(draft), options)
+  ajv.removeKeyword('uniqueItems')
+  ajv.addKeyword({ keyword: 'uniqueItems', type: 'array', schemaType: 'boolean', validate: areUnique })
+  for (const { name, text: other } of references) {
+    const { $schema: _draft, ...referenced } = jsonOf(other)
+    ajv.addSchema(referenced, name)
+  }
+  return ajv.compile(schema)
+}
+
+function newAjv(draft: string, options: Options): Ajv | Ajv2019 | Ajv2020 {
+  if (draft.includes('2020-12')) return new Ajv2020(options)
+  if (draft.includes('2019-09')) return new Ajv2019(options)
+  if (draft.includes('draft-04')) throw new FormatError('the schema is of draft 4, and needs to be of draft 6 or newer')
+  return new Ajv(options)
+}
+
+/** A schema may also be `true`, for any value. */
+function jsonOf(text: string): Json {
+  const schema: unknown = JSON.parse(text)
+  if (typeof schema === 'boolean') return schema ? {} : { not: {} }
+  if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as Json
+  throw new FormatError('the schema is no object')
+}
+
+function linearPattern(pattern: string): { test(text: string): boolean } {
+  const { RE2JS } = re2js.load()
+  try {
+    const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
+    return { test: (text) => compiled.matcher(text).find() }
+  } catch (cause) {
+    const reason = `the pattern ${JSON.stringify(pattern)} could take for ever on some texts: ${(cause as Error).message}`
+    throw new FormatError(reason, { cause })
+  }
+}
+
+function areUnique(isWanted: boolean, items: readonly unknown[]): boolean {
+  return !isWanted || new Set(items.map(sortedJson)).size === items.length
+}
+
+/** Objects are equal in any order of their fields. */
+function sortedJson(value: unknown): string {
+  return JSON.stringify(value, (_name, part: unknown) => {
+    if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
+    return Object.fromEntries(Object.entries(part).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+  })
+}
+
+function check(validate: ValidateFunction, value: unknown): void {
+  if (validate(value)) return
+  const [error] = validate.errors ?? []
+  throw new ValueError(reasonOf(error), error?.instancePath.split('/').slice(1).map(unescaped) ?? [])
+}
+
+function reasonOf(error: ErrorObject | undefined): string {
+  const { keyword, message = 'it does not fit the schema', params } = error ?? {}
+  if (keyword === 'additionalProperties') return `the schema has no field "${params!['additionalProperty']}"`
+  if (keyword === 'enum') return `${message}: ${(params!['allowedValues'] as unknown[]).join(', ')}`
+  return message
+}
+
+/** The parts of a JSON pointer. */
+function unescaped(part: string): string {
+  return part.replaceAll('~1', '/').replaceAll('~0', '~')
+}
+
+/** JSON.parse and JSON.stringify that throw FormatError where the built-in ones change a value. */
+function parseExactly(text: string): unknown {
+  if (!LONG_LITERAL.test(text)) return JSON.parse(text)
+  return JSON.parse(text, (name, value: unknown, { source = '' }: { source?: string } = {}) => {
+    if (typeof value !== 'number' || holds(value, source)) return value
+    throw new FormatError(
+      `${name === '' ? '' : `${name}: `}${source.slice(0, SHOWN_LENGTH_MAX)} does not fit into a number`,
+    )
+  })
+}
+
+/**
+ * Whether the literal is a printed double, or the number has all its digits. Libraries print the same double with different last digits
+ * (`%.17g`, Grisu2), so those of a literal with a fraction or an exponent are not compared.
+ */
+function holds(value: number, literal: string): boolean {
+  const digits = digitsOf(literal)
+  if (!Number.isFinite(value) || digits.length > DIGITS_MAX) return false
+  if (/[.eE]/.test(literal) && digits.length <= DOUBLE_DIGITS && Math.abs(value) >= NORMAL_MIN) return true
+  return digits === digitsOf(String(value)) || digits === digitsOf(value.toExponential(digits.length - 1))
+}
+
+/** The significant ones. */
+function digitsOf(literal: string): string {
+  const digits = literal.replace(/[eE].*/, '').replaceAll(/[-.]/g, '')
+  let end = digits.length
+  while (digits[end - 1] === '0') end--
+  return digits.slice(0, end).replace(/^0+/, '')
+}
+
+/** Properties that are undefined and methods of classes are left out. An object with `toJSON`, such as a Date, is what that returns. */
+function stringifyExactly(value: unknown): string {
+  const text = JSON.stringify(value)
+  if (text === undefined) throw new ValueError(`JSON has no form for a value of the type ${typeof value}`)
+  // Only now, as JSON.stringify rejects a value that holds itself.
+  checkEncodable(jsonForm(value, ''))
+  return text
+}
+
+/** What JSON.stringify encodes in place of a value. An invalid Date stays, for `checkEncodable` to reject. */
+function jsonForm(value: unknown, name: string): unknown {
+  if (typeof value !== 'bigint' && (typeof value !== 'object' || value === null)) return value
+  const tag = tagOf(value)
+  if (tag === 'Date' && msOfDate(value) === null) return value
+  const { toJSON } = value as { toJSON?: unknown }
+  if (typeof toJSON === 'function') return toJSON.call(value, name)
+  return BOXES.has(tag) ? value.valueOf() : value
+}
+
+function checkEncodable(value: unknown): void {
+  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return
+  if (tagOf(value) === 'Date') throw new ValueError('the Date is invalid')
+  const isList = Array.isArray(value)
+  if (!isList && !hasProperties(value)) throw wrongType('a value of JSON', value)
+  for (const [name, given] of isList ? value.entries() : Object.entries(value)) {
+    const part = jsonForm(given, String(name))
+    if (!isList && (part === undefined || (typeof part === 'function' && isInstance(value)))) continue
+    try {
+      checkEncodable(part)
+    } catch (error) {
+      throw errorWithin(name, error)
+    }
+  }
+}

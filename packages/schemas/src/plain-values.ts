@@ -1,0 +1,56 @@
+/** Makes the values that programs get of decoded records. docs/client.md has the table of types. */
+import { dateOf } from '@ottla/base/time'
+import { FormatError } from './byte-reader.ts'
+import { decimalText } from './decimal-text.ts'
+import { isInRange, timeText } from './time-text.ts'
+import type { StoredTime, ValueMaker } from './value-maker.ts'
+
+/**
+ * What integers of 64 bits are. `number`: a value beyond 2^53 is an error, as it would lose digits. `bigint`: all of them are bigints. So
+ * a field has one type, whatever a record holds.
+ */
+export type Longs = 'number' | 'bigint'
+
+export function plainValues(longs: Longs): ValueMaker<unknown> {
+  return {
+    null: null,
+    boolean: (value) => value,
+    integer: (value, bits) => (bits === 64 && longs === 'bigint' ? BigInt(value) : safeInteger(value)),
+    float: (value) => value,
+    double: (value) => value,
+    bytes: (value) => value,
+    string: (value) => value,
+    decimal: decimalText,
+    time: timeOf,
+    list: (items) => items,
+    map: objectOf,
+    record: (names) => (values) => objectOf(names, values),
+    named: (type, value) => objectOf([type], [value]),
+  }
+}
+
+/** A timestamp that is a text can hold any integer: outside the calendar it has the digits. */
+function timeOf(value: number | bigint, time: StoredTime): unknown {
+  const isDate = time.of === 'instant' && time.digits === 3
+  if ((isDate || time.of === 'date' || time.of === 'clock') && !isInRange(value, time)) {
+    const type = isDate ? 'a Date' : time.of === 'date' ? 'a date' : 'a time of day'
+    throw new FormatError(`${value} is out of range for ${type}: read it with a schema that has no logical type there`)
+  }
+  return isDate ? dateOf(Number(value)) : timeText(value, time)
+}
+
+function safeInteger(value: number | bigint): number {
+  if (typeof value === 'number') return value
+  throw new FormatError(`${value} does not fit into a number: take longs: 'bigint'`)
+}
+
+function objectOf(names: readonly string[], values: readonly unknown[]): object {
+  const object: Record<string, unknown> = {}
+  for (let i = 0; i < names.length; i++) {
+    const name = names[i]!
+    if (name === '__proto__')
+      Object.defineProperty(object, name, { value: values[i], enumerable: true, writable: true })
+    else object[name] = values[i]
+  }
+  return object
+}

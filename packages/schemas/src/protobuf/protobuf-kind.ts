@@ -1,0 +1,61 @@
+/** Protobuf with a schema registry. */
+import { getOrInsert } from '@ottla/base'
+import type protobuf from 'protobufjs'
+import { type ByteReader, FormatError } from '../byte-reader.ts'
+import { ByteWriter } from '../byte-writer.ts'
+import { plainValues } from '../plain-values.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
+import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import { type Check, resolutionCheck } from './protobuf-match.ts'
+import { MessageReader } from './protobuf-reader.ts'
+import { messageAt, type NamedMessage, namedMessage, parseProtobuf, readPlace } from './protobuf-schema.ts'
+import { encodeMessage } from './protobuf-writer.ts'
+
+export class ProtobufKind implements SchemaKind {
+  readonly type = 'PROTOBUF'
+  readonly #message: string | null
+  readonly #reader: MessageReader<unknown>
+  readonly #wanted: protobuf.Type | null
+
+  constructor({ wanted, longs, message }: KindOptions) {
+    this.#message = message
+    this.#reader = new MessageReader(plainValues(longs), { names: 'camel', showsEmpty: true })
+    this.#wanted = wanted === null ? null : this.#own(wanted).type
+  }
+
+  writer(schema: RegisteredSchema): SchemaWriter {
+    const { type, place } = this.#own(schema)
+    return {
+      recordName: type.fullName.replace(/^\./, ''),
+      place: placeBytes(place),
+      encode: (value) => encodeMessage(type, value),
+    }
+  }
+
+  reader(written: RegisteredSchema): Decode {
+    const schema = compiled(() => parseProtobuf(written.text, written.references))
+    const checks = new Map<protobuf.Type, Check>()
+    const wanted = this.#wanted
+    return (head: ByteReader, body: ByteReader) => {
+      const type = messageAt(schema, readPlace(head))
+      if (wanted !== null && wanted.fullName !== type.fullName) {
+        throw new FormatError(`the message is ${type.fullName.slice(1)}, and ${wanted.fullName.slice(1)} is wanted`)
+      }
+      const bytes = body.take(body.left)
+      if (wanted !== null) getOrInsert(checks, type, () => resolutionCheck(type, wanted))(bytes)
+      return this.#reader.read(wanted ?? type, bytes)
+    }
+  }
+
+  #own({ text, references }: RegisteredSchema): NamedMessage {
+    return namedMessage(parseProtobuf(text, references), this.#message)
+  }
+}
+
+/** The first message of a file is a single 0. */
+function placeBytes(place: readonly number[]): Buffer {
+  if (place.length === 1 && place[0] === 0) return Buffer.alloc(1)
+  const to = new ByteWriter()
+  for (const number of [place.length, ...place]) to.zigzag(number)
+  return to.take()
+}

@@ -1,0 +1,171 @@
+/** Encodes values of a program as messages of Protobuf. A value that does not fit, and a field that the message lacks, is an error. */
+import { nearest } from '@ottla/base'
+import { msOfDate } from '@ottla/base/time'
+import protobuf, { type Field } from 'protobufjs'
+import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
+import { timeFromText } from '../time-text.ts'
+import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import { fieldName, isMapEntry } from './protobuf-reader.ts'
+import { isClosed } from './protobuf-schema.ts'
+
+const NANOS_PER_MS = 1_000_000n
+const NANOS_PER_SECOND = 1_000_000_000n
+/** As protobufjs has it: a value that holds itself ends here. */
+const DEPTH_MAX = 100
+
+/** Throws ValueError. */
+export function encodeMessage(type: protobuf.Type, value: unknown): Uint8Array {
+  return type.encode(message(type, value, 0) as unknown as protobuf.Message).finish()
+}
+
+function message(type: protobuf.Type, value: unknown, depth: number): Properties {
+  if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
+  if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
+  if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
+  const stored: Record<string, unknown> = {}
+  for (const [name, part] of [...Object.entries(value), ...gettersOf(type, value)]) {
+    if (part === undefined || part === null) continue
+    const field = fieldOf(type, name)
+    if (Object.hasOwn(stored, field.name))
+      throw new ValueError('the field is given twice, under both of its names', [name])
+    try {
+      stored[field.name] = fieldValue(field, part, depth + 1)
+    } catch (error) {
+      throw errorWithin(name, error)
+    }
+  }
+  check(type, stored)
+  return stored
+}
+
+/** The fields that an instance of a class has only as getters, with their values. */
+function gettersOf(type: protobuf.Type, value: Properties): (readonly [string, unknown])[] {
+  if (!isInstance(value)) return []
+  return type.fieldsArray.flatMap((field) => {
+    const names = [field.name, fieldName(field, 'camel')]
+    const name = names.some((one) => Object.hasOwn(value, one)) ? undefined : names.find((one) => hasGetter(value, one))
+    return name === undefined ? [] : [[name, value[name]] as const]
+  })
+}
+
+function hasGetter(value: object | null, name: string): boolean {
+  if (value === null) return false
+  return (
+    Object.getOwnPropertyDescriptor(value, name)?.get !== undefined || hasGetter(Object.getPrototypeOf(value), name)
+  )
+}
+
+function fieldOf(type: protobuf.Type, name: string): Field {
+  const field = type.fieldsArray.find((one) => one.name === name || fieldName(one, 'camel') === name)
+  if (field !== undefined) return field
+  const names = type.fieldsArray.map((one) => fieldName(one, 'camel'))
+  const meant = nearest(name, names)
+  throw new ValueError(`${type.name} has no such field${meant === null ? '' : `: did you mean "${meant}"?`}`, [name])
+}
+
+function check(type: protobuf.Type, stored: Properties): void {
+  for (const field of type.fieldsArray) {
+    if (field.required && stored[field.name] === undefined) throw new ValueError('a value is missing', [field.name])
+  }
+  for (const { name, oneof } of type.oneofsArray) {
+    const given = oneof.filter((one) => stored[one] !== undefined)
+    if (given.length > 1) throw new ValueError(`${given.join(' and ')} exclude each other (${name})`)
+  }
+}
+
+function fieldValue(field: Field, value: unknown, depth: number): unknown {
+  if (field instanceof protobuf.MapField) {
+    if (!hasProperties(value)) throw wrongType('an object', value)
+    const items = Object.entries(value).map(([name, item]) => {
+      return [checkedKey(field.keyType, name), part(name, () => single(field, item, depth))] as const
+    })
+    return Object.fromEntries(items)
+  }
+  if (!field.repeated) return single(field, value, depth)
+  if (isMapEntry(field)) return entries(field.resolvedType, value, depth)
+  if (!Array.isArray(value)) throw wrongType('a list', value)
+  return value.map((item, index) => part(index, () => single(field, item, depth)))
+}
+
+function entries({ fields }: protobuf.Type, value: unknown, depth: number): unknown {
+  if (!hasProperties(value)) throw wrongType('an object', value)
+  const [keyField, valueField] = [fields['key']!, fields['value']!]
+  return Object.entries(value).map(([name, item]) => {
+    const text = checkedKey(keyField.type, name)
+    const key = keyField.type === 'string' ? text : keyField.type === 'bool' ? text === 'true' : BigInt(text)
+    return { key: single(keyField, key, depth), value: part(name, () => single(valueField, item, depth)) }
+  })
+}
+
+function part<T>(name: string | number, make: () => T): T {
+  try {
+    return make()
+  } catch (error) {
+    throw errorWithin(name, error)
+  }
+}
+
+/** The names of an object are texts, also where the keys of a map are numbers. */
+function checkedKey(keyType: string, name: string): string {
+  if (keyType === 'string') return part(name, () => utf8Text(name))
+  // `007` would be read as `7`, and might replace that entry.
+  const form = keyType === 'bool' ? /^(true|false)$/ : /^(0|-?[1-9]\d{0,19})$/
+  if (!form.test(name)) throw new ValueError(`a key of the type ${keyType} is needed`, [name])
+  if (keyType !== 'bool') integer(keyType, BigInt(name))
+  return name
+}
+
+function single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
+  if (resolvedType instanceof protobuf.Type) return message(resolvedType, value, depth)
+  if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
+  switch (type) {
+    case 'string':
+      return utf8Text(value)
+    case 'bool':
+      return checked(typeof value === 'boolean', 'true or false', value)
+    case 'bytes':
+      return checked(value instanceof Uint8Array, 'a Buffer', value)
+    case 'double':
+      return checked(typeof value === 'number', 'a number', value)
+    case 'float':
+      return float32(value)
+    default:
+      return integer(type, value)
+  }
+}
+
+function checked(fits: boolean, needed: string, value: unknown): unknown {
+  if (!fits) throw wrongType(needed, value)
+  return value
+}
+
+/** An open enum also takes a number that the schema has no name for, as newer schemas may have one. */
+function enumValue(type: protobuf.Enum, value: unknown): unknown {
+  const { name, values, valuesById } = type
+  const number = typeof value === 'string' && Object.hasOwn(values, value) ? values[value] : value
+  const fits = typeof number === 'number' && (number | 0) === number && (number in valuesById || !isClosed(type))
+  if (!fits) throw wrongType(`one of ${Object.keys(values).join(', ')} (${name})`, value)
+  return number
+}
+
+/** The library takes integers of 64 bits in two halves. */
+function integer(type: string, value: unknown): unknown {
+  const bits = type.endsWith('64') ? 64 : 32
+  const isUnsigned = /^u|^fixed/.test(type)
+  const needed = `a whole number${isUnsigned ? ' from 0 on' : ''} with ${bits} bits`
+  if (!Number.isSafeInteger(value) && typeof value !== 'bigint') throw wrongType(needed, value)
+  const exact = BigInt(value as number | bigint)
+  const stored = isUnsigned ? BigInt.asUintN(bits, exact) : BigInt.asIntN(bits, exact)
+  if (stored !== exact) throw wrongType(needed, value)
+  if (bits === 32) return Number(exact)
+  const [low, high] = [BigInt.asIntN(32, exact), BigInt.asIntN(32, exact >> 32n)]
+  return { low: Number(low), high: Number(high), unsigned: isUnsigned }
+}
+
+function timestamp(value: unknown): Properties {
+  const ms = msOfDate(value)
+  if (ms === null && typeof value !== 'string') throw wrongType('a Date', value)
+  const nanos = ms === null ? timeFromText(value as string, { of: 'instant', digits: 9 }) : BigInt(ms) * NANOS_PER_MS
+  const part = ((nanos % NANOS_PER_SECOND) + NANOS_PER_SECOND) % NANOS_PER_SECOND
+  return { seconds: integer('int64', (nanos - part) / NANOS_PER_SECOND), nanos: Number(part) }
+}

@@ -1,0 +1,190 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { dateOf } from '@ottla/base/time'
+import { ByteReader } from '../byte-reader.ts'
+import type { Longs } from '../plain-values.ts'
+import type { RegisteredSchema } from '../schema-kind.ts'
+import { ProtobufKind } from './protobuf-kind.ts'
+
+const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
+  message Order {
+    int64 id = 1; uint64 big_number = 2; sint32 low = 3; fixed64 fixed = 4; float ratio = 5; bytes raw = 6; State state = 7;
+    google.protobuf.Timestamp at = 8; map<int64, string> names = 9; map<string, Line> lines = 10; repeated Line more = 11;
+    oneof how { string card = 12; string cash = 13; } optional string note = 14; map<bool, int32> flags = 15;
+  }
+  message Line { int32 count = 1; }
+  enum State { OPEN = 0; PAID = 1; }`
+
+function moved(value: object, { text = SCHEMA, longs = 'number' as Longs } = {}): unknown {
+  const schema: RegisteredSchema = { type: 'PROTOBUF', text, references: [] }
+  const kind = new ProtobufKind({ wanted: null, longs, message: null })
+  const { place, encode } = kind.writer(schema)
+  const from = new ByteReader(Buffer.concat([place, encode(value)]))
+  return kind.reader(schema)(from, from)
+}
+
+const EMPTY = { ratio: 0, raw: Buffer.alloc(0), state: 'OPEN', names: {}, lines: {}, more: [], flags: {} }
+const ZERO = { id: 0, bigNumber: 0, low: 0, fixed: 0, ...EMPTY }
+
+test('values of each type come back', () => {
+  const order = {
+    id: -5,
+    bigNumber: 2 ** 53 - 1,
+    low: -(2 ** 31),
+    fixed: 7,
+    ratio: 0.25,
+    raw: Buffer.from([0, 255]),
+    state: 'PAID',
+    at: '2026-05-01T12:00:00.123456789Z',
+    names: { '-7': 'minus', '12345678': 'eight digits' },
+    lines: { a: { count: 1 }, b: { count: 0 } },
+    more: [{ count: 3 }],
+    cash: '',
+    note: '',
+    flags: { true: 1 },
+  }
+  assert.deepEqual(moved(order), order)
+  assert.deepEqual(moved({}), ZERO)
+  assert.deepEqual(moved({ big_number: 5, note: null, state: 7 }), { ...ZERO, bigNumber: 5, state: 7 })
+  const date = dateOf(-1)
+  assert.deepEqual(moved({ at: date }), { ...ZERO, at: '1969-12-31T23:59:59.999000000Z' })
+})
+
+test('integers of 64 bits keep their digits, or are refused', () => {
+  const large = { id: -(2n ** 63n), bigNumber: 2n ** 64n - 1n, fixed: 2n ** 63n }
+  assert.deepEqual(moved(large, { longs: 'bigint' }), { ...EMPTY, low: 0, ...large })
+  assert.throws(() => moved(large), /-9223372036854775808 does not fit into a number/)
+})
+
+test('a value that does not fit names the field and what it needs', () => {
+  for (const [value, reason] of [
+    [{ id: 'x' }, 'id: a whole number with 64 bits is needed, not "x"'],
+    [{ bigNumber: -1 }, 'bigNumber: a whole number from 0 on with 64 bits is needed, not -1'],
+    [{ more: [{}, { count: 1.5 }] }, 'more.1.count: a whole number with 32 bits is needed, not 1.5'],
+    [{ lines: { a: 5 } }, 'lines.a: an object (Line) is needed, not 5'],
+    [{ names: { x: 'y' } }, 'names.x: a key of the type int64 is needed'],
+    [{ state: 'LOST' }, 'state: one of OPEN, PAID (State) is needed, not "LOST"'],
+    [{ card: 'a', cash: 'b' }, 'card and cash exclude each other (how)'],
+    [{ bigNumbers: 5 }, 'bigNumbers: Order has no such field: did you mean "bigNumber"?'],
+    [{ at: 'today' }, 'at: "today" is no time like "2026-05-01T12:00:00.123Z"'],
+  ] as const) {
+    assert.throws(() => moved(value), { message: reason })
+  }
+  const required = 'syntax = "proto2"; message A { required int32 id = 1; }'
+  assert.throws(() => moved({}, { text: required }), /id: a value is missing/)
+})
+
+test('a map that a registry has written as a list of entries is a map', () => {
+  const text = `syntax = "proto3"; message Order {
+    message StockEntry { option map_entry = true; int64 key = 1; Line value = 2; }
+    message Line { int32 count = 1; }
+    repeated StockEntry stock = 1; }`
+  const order = { stock: { '0': { count: 5 }, '-3': { count: 0 } } }
+  assert.deepEqual(moved(order, { text }), order)
+  assert.deepEqual(moved({}, { text }), { stock: {} })
+})
+
+test('a value that would be read back as another one is not written', () => {
+  for (const [value, reason] of [
+    [{ lines: new Map([['a', {}]]) }, /type Map/],
+    [{ more: [Promise.resolve({ count: 1 })] }, /type Promise/],
+    [{ note: '😀'.slice(1) }, /lone surrogate/],
+    [{ names: { '007': 'x' } }, /a key of the type int64/],
+    [{ flags: { 1: 1 } }, /a key of the type bool/],
+    [{ state: 2 ** 32 }, /one of OPEN, PAID/],
+    [{ ratio: 1e-50 }, /32 bits/],
+    [{ at: '1777636800123' }, /no time like/],
+    [{ big_number: 1, bigNumber: 2 }, /given twice/],
+  ] as const) {
+    assert.throws(() => moved(value), reason)
+  }
+  const text =
+    'syntax = "proto2"; message A { optional E e = 1; optional int32 a_b = 2; optional int32 aB = 3; } enum E { X = 0; }'
+  assert.throws(() => moved({ e: 7 }, { text }), /one of X/)
+  assert.deepEqual(moved({ a_b: 1, aB: 2 }, { text }), { a_b: 1, aB: 2 })
+  class Order {
+    get bigNumber(): number {
+      return 5
+    }
+  }
+  assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
+})
+
+/** `fields` are those of the message A, as it is written and as it is wanted. */
+function resolved(value: object, fields: readonly [string, string], syntax = 'proto3'): unknown {
+  const [written, wanted] = fields.map((own): RegisteredSchema => {
+    return { type: 'PROTOBUF', text: `syntax = "${syntax}"; message A { ${own} }`, references: [] }
+  })
+  const kind = new ProtobufKind({ wanted: wanted!, longs: 'number', message: null })
+  const { place, encode } = kind.writer(written!)
+  const from = new ByteReader(Buffer.concat([place, encode(value)]))
+  return kind.reader(written!)(from, from)
+}
+
+test('a field whose type has changed is read only if it keeps its value', () => {
+  const inner = (type: string) => `message B { ${type} n = 1; } map<string, B> v = 1;`
+  const entries = 'message E { option map_entry = true; string key = 1; int32 value = 2; } repeated E v = 1;'
+  for (const [written, wanted, kept, lost] of [
+    ['int64 v = 1;', 'int32 v = 1;', -5, 2 ** 32],
+    ['int32 v = 1;', 'uint32 v = 1;', 5, -1],
+    ['sint32 v = 1;', 'int32 v = 1;', 0, 1],
+    ['float v = 1;', 'double v = 1;', 0, 1.5],
+    [inner('int64'), inner('int32'), { b: { n: 1 }, a: { n: 0 } }, { a: { n: 2 ** 40 } }],
+    ['map<string, int64> v = 1;', entries, { b: 1, a: 0 }, { a: 2 ** 40 }],
+    ['map<int64, bool> v = 1;', 'map<int32, bool> v = 1;', { 7: true }, { [2 ** 40]: true }],
+  ] as const) {
+    assert.deepEqual(resolved({ v: kept }, [written, wanted]), { v: kept })
+    assert.throws(() => resolved({ v: lost }, [written, wanted]), /A\.v.* would change its value/)
+  }
+  assert.deepEqual(resolved({ v: ['a'] }, ['repeated string v = 1;', 'bytes v = 1;']), { v: Buffer.from('a') })
+  assert.throws(() => resolved({ v: ['a', 'b'] }, ['repeated string v = 1;', 'string v = 1;']), /would change/)
+  const enums = ['enum E { X = 0; Y = 1; } optional E v = 1;', 'enum E { X = 0; } optional E v = 1;'] as const
+  assert.deepEqual(resolved({ v: 'Y' }, enums), { v: 1 })
+  assert.throws(() => resolved({ v: 'Y' }, enums, 'proto2'), /would change/)
+  assert.throws(() =>
+    resolved({ v: Buffer.from([255]) }, ['optional bytes v = 1;', 'optional string v = 1;'], 'proto2'),
+  )
+})
+
+test('well-known files need no reference, in any combination', () => {
+  const types =
+    'calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month'
+  const files = [
+    ...`${types} phone_number postal_address quaternion timeofday`.split(' ').map((name) => `google/type/${name}`),
+    ...'any api type source_context descriptor struct timestamp empty field_mask'
+      .split(' ')
+      .map((name) => `google/protobuf/${name}`),
+    ...['meta', 'type/decimal', 'types/decimal', 'type/variant'].map((name) => `confluent/${name}`),
+  ]
+  const value = { day: { year: 2026, month: 5, day: 1 }, price: { value: Buffer.from([7]), precision: 3, scale: 2 } }
+  const schemaWith = (imports: readonly string[], rest: string): string =>
+    `syntax = "proto3"; ${imports.map((file) => `import "${file}.proto";`).join(' ')} ${rest}`
+  const text = schemaWith(
+    files,
+    `extend google.protobuf.FieldOptions { bool pii = 50001; }
+    message A { google.type.Date day = 1 [(pii) = true]; confluent.type.Decimal price = 2 [(confluent.field_meta) = { tags: ["a"] }]; }`,
+  )
+  assert.deepEqual(moved(value, { text }), value)
+  for (const file of files) assert.deepEqual(moved({}, { text: schemaWith([file], 'message A {}') }), {})
+})
+
+test('a map and a list of its entries are compatible, unless a key repeats', () => {
+  const [map, list] = ['map<string, int32> v = 1;', 'message E { string k = 1; int32 n = 2; } repeated E v = 1;']
+  const entries = [
+    { k: 'b', n: 1 },
+    { k: 'a', n: 0 },
+  ]
+  assert.deepEqual(resolved({ v: { b: 1, a: 0 } }, [map, list]), { v: entries })
+  assert.deepEqual(resolved({ v: entries }, [list, map]), { v: { b: 1, a: 0 } })
+  assert.throws(() => resolved({ v: [...entries, ...entries] }, [list, map]), /would change/)
+})
+
+test('a getter may be an alias of a property', () => {
+  class Order {
+    big_number = 5
+    get bigNumber(): number {
+      return this.big_number
+    }
+  }
+  assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
+})

@@ -1,0 +1,61 @@
+/** Times as texts of ISO 8601, with all digits that they have, and back. */
+import { formatIsoTime, parseIsoTime } from '@ottla/base/time'
+import { FormatError } from './byte-reader.ts'
+import type { SecondDigits, StoredTime } from './value-maker.ts'
+
+const SECONDS_PER_DAY = 86_400n
+const MS_PER_SECOND = 1_000
+/** Before and after 1970. */
+const CALENDAR_DAYS_MAX = 100_000_000
+const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; readonly example: string }>> = {
+  instant: { pattern: /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z)$/, example: '2026-05-01T12:00:00.123Z' },
+  local: { pattern: /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '2026-05-01T12:00:00.123' },
+  clock: { pattern: /^((?!24)\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?$/, example: '12:00:00.123' },
+  date: { pattern: /^(\d{4}-\d\d-\d\d)$/, example: '2026-05-01' },
+}
+
+/**
+ * A time since 1970 as `2026-03-01T12:00:00.123456Z`, with all digits that it has. `digits` says how many of them are parts of a
+ * second. A time outside of the calendar stays a number.
+ */
+export function instantText(time: number | bigint, digits: SecondDigits): string {
+  // The usual case needs no bigint.
+  if (digits === 3 && typeof time === 'number') return formatIsoTime(time)
+  const value = BigInt(time)
+  const inSecond = 10n ** BigInt(digits)
+  const part = ((value % inSecond) + inSecond) % inSecond
+  const text = formatIsoTime(Number((value - part) / inSecond) * MS_PER_SECOND)
+  if (!text.endsWith('.000Z')) return String(value)
+  return digits === 0 ? text.replace('.000Z', 'Z') : text.replace('.000Z', `.${String(part).padStart(digits, '0')}Z`)
+}
+
+/** A value that is no date or no time of day stays a number, as in `instantText`. */
+export function timeText(value: number | bigint, time: StoredTime): string {
+  const { of, digits } = time
+  if (!isInRange(value, time)) return String(value)
+  if (of === 'date') return instantText(BigInt(value) * SECONDS_PER_DAY, 0).replace(/T.*$/, '')
+  const text = instantText(value, digits)
+  if (of === 'clock') return text.replace(/^.*T|Z$/g, '')
+  return of === 'local' ? text.replace('Z', '') : text
+}
+
+/** Whether the value is within a day, or within the calendar of Date. */
+export function isInRange(value: number | bigint, { of, digits }: StoredTime): boolean {
+  const perDay = of === 'date' ? 1 : Number(SECONDS_PER_DAY) * 10 ** digits
+  return of === 'clock' ? value >= 0 && value < perDay : Math.abs(Number(value)) <= CALENDAR_DAYS_MAX * perDay
+}
+
+/** The integer that is stored for a text of `timeText`. Throws FormatError if it is none, or has more digits than can be stored. */
+export function timeFromText(text: string, time: StoredTime): bigint {
+  const { of, digits } = time
+  const isTimestamp = of === 'instant' || of === 'local'
+  if (isTimestamp && /^-?\d{1,28}$/.test(text) && !isInRange(BigInt(text), time)) return BigInt(text)
+  const { pattern, example } = TEXTS[of]
+  const [, main, fraction = ''] = pattern.exec(text) ?? []
+  const ms = main === undefined ? null : parseIsoTime(of === 'clock' ? `1970-01-01T${main}` : main)
+  if (ms === null) throw new FormatError(`"${text}" is no time like "${example}"`)
+  if (of === 'date') return BigInt(ms / MS_PER_SECOND) / SECONDS_PER_DAY
+  const part = fraction.replace(/0+$/, '')
+  if (part.length > digits) throw new FormatError(`"${text}" has more than ${digits} digits behind the second`)
+  return BigInt(ms / MS_PER_SECOND) * 10n ** BigInt(digits) + BigInt(part.padEnd(digits, '0') || 0)
+}

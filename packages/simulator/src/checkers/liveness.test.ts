@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetadataImage, PartitionImage } from '@ottla/metadata'
+import { Life, RECOVERY_MS_MAX } from './liveness.ts'
+
+function imageWith(partition: Partial<PartitionImage>): Pick<MetadataImage, 'topicsByName'> {
+  const whole = { index: 0, replicas: [1, 2], isr: [1, 2], leader: 1, leaderEpoch: 0, partitionEpoch: 0 }
+  const topic = { name: 't', id: 'id', partitions: [{ ...whole, ...partition }] }
+  return { topicsByName: new Map([['t', topic]]) } as unknown as Pick<MetadataImage, 'topicsByName'>
+}
+
+test('a problem that remains some seconds after all faults is reported once, with its partition', () => {
+  for (const [partition, lack] of [
+    [{ leader: -1 }, 'has no leader'],
+    [{ isr: [1] }, 'is not in sync on broker 2'],
+    [{ addingReplicas: [2] }, 'is still being moved'],
+  ] as const) {
+    const anomalies: string[] = []
+    const life = new Life(anomalies)
+    life.update(imageWith(partition), 0)
+    life.look(100, 100 + RECOVERY_MS_MAX)
+    assert.deepEqual([life.isWhole, anomalies], [false, []])
+    life.look(100, 101 + RECOVERY_MS_MAX)
+    life.look(100, 102 + RECOVERY_MS_MAX)
+    assert.deepEqual(anomalies, [`no recovery: t-0 ${lack}, ${RECOVERY_MS_MAX} ms after everything has healed`])
+  }
+})
+
+test('problems during a fault, recent ones and solved ones are not reported', () => {
+  const anomalies: string[] = []
+  const life = new Life(anomalies)
+  life.update(imageWith({ isr: [1] }), 0)
+  life.look(null, 10 * RECOVERY_MS_MAX)
+  life.update(imageWith({}), 10 * RECOVERY_MS_MAX)
+  assert.equal(life.isWhole, true)
+  life.look(0, 11 * RECOVERY_MS_MAX)
+  life.update(imageWith({ isr: [1] }), 11 * RECOVERY_MS_MAX)
+  life.look(0, 12 * RECOVERY_MS_MAX)
+  assert.deepEqual(anomalies, [])
+})

@@ -1,0 +1,49 @@
+/**
+ * Checks that the cluster recovers under load. Some seconds after all faults have ended, each partition has a leader, all
+ * replicas are in sync, and all reassignments have ended. Pure.
+ */
+import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/metadata'
+
+/** More than enough for sessions to expire, logs to open and followers to catch up. */
+export const RECOVERY_MS_MAX = 12_000
+
+export class Life {
+  readonly #anomalies: string[]
+  /** The problems that exist now, by their description, with the time at which each began. */
+  #lacks = new Map<string, number>()
+  readonly #told = new Set<string>()
+
+  constructor(anomalies: string[]) {
+    this.#anomalies = anomalies
+  }
+
+  /** Whether there is no problem at this moment. */
+  get isWhole(): boolean {
+    return this.#lacks.size === 0
+  }
+
+  /** A new image. */
+  update({ topicsByName }: Pick<MetadataImage, 'topicsByName'>, nowMs: number): void {
+    const lacks = [...topicsByName].flatMap(([topic, { partitions }]) => {
+      return partitions.flatMap((partition) => lacksOf(partition).map((lack) => `${topic}-${partition.index} ${lack}`))
+    })
+    this.#lacks = new Map(lacks.map((lack) => [lack, this.#lacks.get(lack) ?? nowMs]))
+  }
+
+  /** `calmSinceMs` is the time since which there is no fault; null during a fault. */
+  look(calmSinceMs: number | null, nowMs: number): void {
+    if (calmSinceMs === null || nowMs - calmSinceMs <= RECOVERY_MS_MAX) return
+    for (const [lack, sinceMs] of this.#lacks) {
+      if (nowMs - sinceMs <= RECOVERY_MS_MAX || this.#told.has(lack)) continue
+      this.#told.add(lack)
+      this.#anomalies.push(`no recovery: ${lack}, ${RECOVERY_MS_MAX} ms after everything has healed`)
+    }
+  }
+}
+
+function lacksOf(partition: PartitionImage): string[] {
+  const { leader, replicas, isr } = partition
+  if (leader < 0) return ['has no leader']
+  const late = replicas.filter((id) => !isr.includes(id)).map((id) => `is not in sync on broker ${id}`)
+  return isReassigned(partition) ? [...late, 'is still being moved'] : late
+}

@@ -1,0 +1,161 @@
+/**
+ * One partition of a transaction has no leader when the transaction is committed. Its producer tries to begin another one at the other
+ * partitions, and dies. Readers of committed records must not wait there. This happens when everything has healed.
+ */
+import { type Random, seededRandom } from '@ottla/base'
+import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { Client } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import type { ErrorName } from '@ottla/protocol'
+import type { Events } from '../checkers/events.ts'
+import { TransactionRequests } from './transaction-requests.ts'
+import type { Place, Workload } from './workload.ts'
+
+export interface AwayPartitionOptions {
+  readonly time: FakeTime
+  readonly seed: number | string
+  /** Has no faults. */
+  readonly client: Client
+  readonly events: Events
+  readonly log: (line: string) => void
+  readonly brokers: readonly number[]
+  /** Since when there is no fault and every broker serves; null if that is not so. */
+  readonly calmSinceMs: () => number | null
+  readonly leaderOf: (place: Place) => number
+  /** Whether readers of committed records can get everything. */
+  readonly isStable: (place: Place) => boolean
+  /** In an orderly way. */
+  readonly stop: (brokerId: number) => Promise<void>
+  readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
+}
+
+const AWAY: Place = { topic: 'away', partition: 0 }
+const NEAR = 'near'
+/** Then clients and brokers know each other again. */
+const CALM_MS_MIN = 3_000
+/** The markers may need a new coordinator, and slow syncs. */
+const HELD_UP_MS_MAX = 10_000
+const LOOK_MS = 100
+const TIMEOUT_MS = 10_000
+
+export class AwayPartition implements Workload {
+  readonly #options: AwayPartitionOptions
+  readonly #random: Random
+  readonly #anomalies: string[] = []
+  readonly #stop = new AbortController()
+  #left = 'no partition has been away'
+  #running: Promise<void> = Promise.resolve()
+
+  constructor(options: AwayPartitionOptions) {
+    this.#options = options
+    this.#random = seededRandom(`away partition of ${options.seed}`)
+  }
+
+  calmDown(): void {
+    this.#running = this.#run().catch((error: Error) => {
+      this.#left = `a partition is away: ${error.message}`
+    })
+  }
+
+  unrest(): string | null {
+    return this.#left === '' ? null : this.#left
+  }
+
+  check(): string[] {
+    return this.#anomalies
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort()
+    await this.#running
+  }
+
+  async #run(): Promise<void> {
+    const { time, calmSinceMs } = this.#options
+    await this.#until(() => time.monotonicMs() - (calmSinceMs() ?? Number.POSITIVE_INFINITY) >= CALM_MS_MIN)
+    if (this.#stop.signal.aborted) return
+    await this.#leaveOneOut()
+    this.#options.events.count('partition away')
+    this.#left = ''
+  }
+
+  async #leaveOneOut(): Promise<void> {
+    const { client, brokers, leaderOf, stop, start, log, time } = this.#options
+    const away = brokers[this.#random.below(brokers.length)]!
+    // Each broker leads one of the others, and one of them coordinates the transaction, too.
+    const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
+    const others = assignments.map((_, partition): Place => ({ topic: NEAR, partition }))
+    const places = [...others, AWAY]
+    const configs = { 'min.insync.replicas': '1' }
+    const topics = [
+      { name: NEAR, assignments, configs },
+      { name: AWAY.topic, assignments: [[away]], configs },
+    ]
+    for (const { error } of await createTopics(client, topics, { timeoutMs: TIMEOUT_MS })) if (error) throw error
+    const { signal } = this.#stop
+    const requests = new TransactionRequests({
+      client,
+      clock: time,
+      transactionalId: AWAY.topic,
+      protocol: 2,
+      leaderOf,
+      signal,
+    })
+    const write = (place: Place, value: string) => () => requests.produce(place, { values: [value], baseSequence: 0 })
+    await this.#done(() => requests.begin(false))
+    for (const place of places) await this.#done(write(place, 'first'))
+    log(`broker ${away} stops before a transaction is committed that has a partition there`)
+    await stop(away)
+    await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== away))
+    const outcome = await this.#commit(requests)
+    if (outcome === 'committed') await this.#beginNext(others.map((place) => write(place, 'second')))
+    if (outcome !== 'unknown') await this.#watch(others)
+    await start(away, { isDiskLost: false })
+    await this.#until(() => places.every((place) => leaderOf(place) >= 0 && this.#options.isStable(place)))
+  }
+
+  /** Unknown if the coordinator cannot store the decision: an operator may have left its partition with two replicas. */
+  async #commit(requests: TransactionRequests): Promise<'committed' | 'aborted' | 'unknown'> {
+    const { time } = this.#options
+    const end = (isCommit: boolean) => requests.end(isCommit).catch(() => null)
+    const endMs = time.monotonicMs() + TIMEOUT_MS
+    let outcome: 'committed' | 'aborted' | 'unknown' = 'unknown'
+    await this.#until(async () => {
+      const error = await end(true)
+      if (error === 'NONE') outcome = 'committed'
+      // Where the coordinator has moved to a broker whose clock is ahead, the transaction may have timed out.
+      else if (error === 'PRODUCER_FENCED' && (await end(false)) === 'NONE') outcome = 'aborted'
+      return outcome !== 'unknown' || time.monotonicMs() > endMs
+    })
+    return outcome
+  }
+
+  /** A transaction that began now could not end before the unavailable partition has its marker. */
+  async #beginNext(writes: readonly (() => Promise<ErrorName>)[]): Promise<void> {
+    for (const write of writes) {
+      if ((await write().catch(() => null)) !== 'NONE') continue
+      this.#anomalies.push('held up: a transaction has begun while a marker of the one before is missing')
+    }
+  }
+
+  async #watch(places: readonly Place[]): Promise<void> {
+    const { time, isStable } = this.#options
+    const endMs = time.monotonicMs() + HELD_UP_MS_MAX
+    await this.#until(() => places.every(isStable) || time.monotonicMs() > endMs)
+    const late = places.filter((place) => !isStable(place)).map(({ partition }) => partition)
+    if (late.length === 0) return
+    this.#anomalies.push(
+      `held up: readers of partitions ${late.join(', ')} of "${NEAR}" wait for another one that is away`,
+    )
+  }
+
+  async #done(attempt: () => Promise<ErrorName>): Promise<void> {
+    await this.#until(async () => (await attempt().catch(() => null)) === 'NONE')
+  }
+
+  async #until(isSo: () => boolean | Promise<boolean>): Promise<void> {
+    while (!this.#stop.signal.aborted && !(await isSo())) {
+      await this.#options.time.sleep(LOOK_MS, { signal: this.#stop.signal }).catch(() => undefined)
+    }
+  }
+}

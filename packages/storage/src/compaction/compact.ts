@@ -1,0 +1,339 @@
+/**
+ * Owns the work of one compaction: a generator that does one step of bounded size at a time and can be stopped between
+ * any two. It writes new files and changes none of the log's own files. LogSegments replaces the segments afterwards.
+ *
+ * 1. It reads the dirty section, and puts the newest offset of each key into a map, until the map is full. Records of
+ *    aborted transactions do not count.
+ * 2. It reads the segments from the start of the log up to the last offset in the map. Groups of them become one new
+ *    segment each. That contains the newest record of each key, and all records behind the last offset in the map.
+ *
+ * As in Kafka it also keeps tombstones until their delete horizon, the last batch of each producer, and the marker of a
+ * transaction that still has batches. These batches stay even if they are empty. It also keeps the last batch of each
+ * group, so that a segment ends where the next one begins: recovery would take a gap there for lost batches.
+ */
+import type { BlockingDisk } from '@ottla/base/disk'
+import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads'
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchLastOffset,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  isControl,
+  RecordCursor,
+  RecordFormatError,
+  Scratch,
+} from '@ottla/protocol/records'
+import {
+  fileName,
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  offsetInName,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
+import { RELATIVE_OFFSET_MAX } from '../segment/index-entries.ts'
+import { type AbortedTransaction, parseAbortedTransactions } from '../segment/transaction-index.ts'
+import { BatchReader } from './batch-reader.ts'
+import { CleanedFiles } from './cleaned-files.ts'
+import { CleanedTransactions } from './cleaned-transactions.ts'
+import type {
+  CleanedSegment,
+  CompactionInput,
+  CompactionResult,
+  CompactionStats,
+  SourceSegment,
+} from './compaction-job.ts'
+import { OffsetMap } from './offset-map.ts'
+import { RemovedDeletions } from './removed-tombstones.ts'
+import { type BatchFate, BatchRetention, recordsOf } from './retained-batch.ts'
+
+type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
+
+export const compactionJob: ThreadJob<CompactionInput, CleanedSegment, CompactionResult> = {
+  moduleUrl: new URL('./compact.ts', import.meta.url).href,
+  exportName: 'compact',
+  run: compact,
+}
+
+export function* compact(input: CompactionInput, { disk }: JobPorts): Steps<CompactionResult> {
+  return yield* new Compaction(input, disk).run()
+}
+
+class Compaction {
+  readonly #input: CompactionInput
+  readonly #disk: BlockingDisk
+  readonly #reader: BatchReader
+  readonly #map: OffsetMap
+  readonly #aborted: readonly AbortedTransaction[]
+  readonly #stats: CompactionStats = {
+    bytesRead: 0,
+    bytesWritten: 0,
+    recordsRead: 0,
+    recordsKept: 0,
+    recordsWithoutKey: 0,
+    deletionsKept: 0,
+    keys: 0,
+  }
+  readonly #deletions: RemovedDeletions
+  /** The map has all keys up to this offset, inclusive. */
+  #mappedOffset: number
+
+  constructor(input: CompactionInput, disk: BlockingDisk) {
+    this.#input = input
+    this.#disk = disk
+    this.#reader = new BatchReader(disk, input.readBytes)
+    this.#mappedOffset = input.firstDirtyOffset - 1
+    this.#map = new OffsetMap({
+      bytesMax: input.mapBytesMax,
+      loadFactor: input.mapLoadFactor,
+      // There are at most as many keys as offsets.
+      keysMax: input.endOffset - input.firstDirtyOffset,
+    })
+    this.#aborted = this.#readAborted()
+    this.#deletions = new RemovedDeletions(input, this.#stats)
+  }
+
+  *run(): Steps<CompactionResult> {
+    yield* this.#fillMap()
+    const nextDirtyOffset = this.#mappedOffset + 1
+    this.#stats.keys = this.#map.count
+    const sources = this.#input.sources.filter(({ baseOffset }) => baseOffset < nextDirtyOffset)
+    const { segmentBytes, segmentIndexBytes } = this.#input
+    const endOffset = this.#endOf(sources)
+    const sized = sources.map((source) => this.#sized(source))
+    const transactions = this.#transactionsFrom(sources[0]?.baseOffset ?? 0)
+    for (const planned of groupSegments(sized, { segmentBytes, segmentIndexBytes, endOffset })) {
+      const group = planned.filter((source) => this.#isThere(source))
+      if (group.some(({ bytes }) => bytes > 0)) yield* this.#cleanGroup(group, transactions)
+    }
+    this.#stats.bytesRead = this.#reader.bytesRead
+    return { nextDirtyOffset, stats: this.#stats }
+  }
+
+  *#fillMap(): Steps<void> {
+    const { sources, firstDirtyOffset, endOffset, decompressedBytesMax } = this.#input
+    const dirtyKeys = new DirtyKeys(this.#map, { firstOffset: firstDirtyOffset, decompressedBytesMax })
+    const { seen } = this.#transactionsFrom(firstDirtyOffset)
+    for (const [index, source] of sources.entries()) {
+      const end = sources[index + 1]?.baseOffset ?? endOffset
+      if (end <= firstDirtyOffset) continue
+      if (!this.#isThere(source)) {
+        this.#mappedOffset = end - 1
+        continue
+      }
+      const visit = (batch: Buffer) => {
+        if (batchLastOffset(batch, 0) < firstDirtyOffset) return true
+        const isFull = haveKeysToKeep(batch, seen) && !dirtyKeys.add(batch)
+        this.#mappedOffset = isFull ? dirtyKeys.lastMappedOffset : batchLastOffset(batch, 0)
+        return !isFull
+      }
+      const isWhole = yield* this.#reader.read(this.#path(source, LOG_SUFFIX), source.bytes, visit)
+      if (!isWhole) return
+      // An earlier compaction may have left a gap at the end of the segment. The gap has no keys.
+      this.#mappedOffset = end - 1
+    }
+  }
+
+  *#cleanGroup(group: readonly SizedSegment[], transactions: Transactions): Steps<void> {
+    const { directory, indexIntervalBytes, readBytes } = this.#input
+    const files = new CleanedFiles({
+      disk: this.#disk,
+      directory,
+      indexIntervalBytes,
+      writeBytes: readBytes,
+      baseOffset: group[0]!.baseOffset,
+      hasTransactionIndex: group.some((source) => this.#disk.exists(this.#path(source, TRANSACTION_INDEX_SUFFIX))),
+    })
+    let isFinished = false
+    try {
+      transactions.onKeptAbort = (transaction) => files.addAborted(transaction)
+      for (const source of group) yield* this.#cleanInto(files, source, { group, transactions })
+      yield* files.finish()
+      isFinished = true
+    } finally {
+      if (!isFinished) files.abandon()
+    }
+    this.#stats.bytesWritten += files.bytes
+    const sources = group.map(({ baseOffset, bytes }) => ({ baseOffset, bytes }))
+    const { endOffset: removedDeletionsEnd } = this.#deletions
+    yield { cost: 0, report: { baseOffset: group[0]!.baseOffset, sources, bytes: files.bytes, removedDeletionsEnd } }
+  }
+
+  *#cleanInto(
+    files: CleanedFiles,
+    source: SourceSegment,
+    { group, transactions }: { group: readonly SizedSegment[]; transactions: Transactions },
+  ): Steps<void> {
+    const { firstDirtyOffset, nowMs, deleteRetentionMs, decompressedBytesMax } = this.#input
+    const retention = new BatchRetention({
+      map: this.#map,
+      firstDirtyOffset,
+      mappedOffset: this.#mappedOffset,
+      nowMs,
+      deleteRetentionMs,
+      decompressedBytesMax,
+      deletions: this.#deletions,
+      stats: this.#stats,
+    })
+    const lastOffset = this.#endOf(group) - 1
+    let before = files.bytes
+    const visit = (batch: Buffer) => {
+      const kept = retention.retained(batch, this.#fateOf(batch, transactions.seen, lastOffset))
+      if (kept !== null) files.append(kept)
+      return true
+    }
+    for (const { cost } of this.#reader.read(this.#path(source, LOG_SUFFIX), source.bytes, visit)) {
+      files.syncIfMuch()
+      yield { cost: cost + files.bytes - before }
+      before = files.bytes
+    }
+  }
+
+  #fateOf(batch: Buffer, transactions: CleanedTransactions, groupLastOffset: number): BatchFate {
+    const attributes = batchAttributes(batch, 0)
+    const isLast = batchLastOffset(batch, 0) === groupLastOffset
+    const keepsEmpty = isLast || this.#tellsOfProducer(batch)
+    if (!isControl(attributes)) {
+      return { discards: transactions.onBatchRead(batch), keepsEmpty, isSpentMarker: false }
+    }
+    const isSpentMarker = transactions.onControlBatchRead(batch)
+    return { discards: isSpentMarker && this.#deletions.removes(batch), keepsEmpty, isSpentMarker }
+  }
+
+  #tellsOfProducer(batch: Buffer): boolean {
+    const last = this.#input.lastOfProducers.get(batchProducerId(batch, 0))
+    if (last === undefined) return false
+    if (last.lastDataOffset >= 0) return batchLastOffset(batch, 0) === last.lastDataOffset
+    return isControl(batchAttributes(batch, 0)) && batchProducerEpoch(batch, 0) === last.epoch
+  }
+
+  /**
+   * From the transaction indexes of all segments, because the marker of a transaction may lie far behind its batches.
+   */
+  #readAborted(): AbortedTransaction[] {
+    const { directory, sources } = this.#input
+    const from = sources[0]?.baseOffset ?? 0
+    return this.#disk.list(directory).flatMap(({ name }) => {
+      const baseOffset = offsetInName(name, TRANSACTION_INDEX_SUFFIX)
+      if (baseOffset === null || baseOffset < from) return []
+      return parseAbortedTransactions(this.#disk.readFile(`${directory}/${name}`), `${directory}/${name}`)
+    })
+  }
+
+  /** Without the transactions that ended before `offset`: reading from there on would never find their marker. */
+  #transactionsFrom(offset: number): Transactions {
+    return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
+  }
+
+  #sized(source: SourceSegment): SizedSegment {
+    const bytesOf = (suffix: string) => this.#disk.stat(this.#path(source, suffix))?.size ?? 0
+    const offsetIndexBytes = bytesOf(OFFSET_INDEX_SUFFIX)
+    return { ...source, offsetIndexBytes, timeIndexBytes: bytesOf(TIME_INDEX_SUFFIX) }
+  }
+
+  /** Retention may have removed the segment since. It then needs no compaction. */
+  #isThere(source: SourceSegment): boolean {
+    return this.#disk.exists(this.#path(source, LOG_SUFFIX))
+  }
+
+  #endOf(sources: readonly SourceSegment[]): number {
+    const last = sources.at(-1)
+    const next = this.#input.sources.find(({ baseOffset }) => last !== undefined && baseOffset > last.baseOffset)
+    return next?.baseOffset ?? this.#input.endOffset
+  }
+
+  #path({ baseOffset }: SourceSegment, suffix: string): string {
+    return `${this.#input.directory}/${fileName(baseOffset, suffix)}`
+  }
+}
+
+/** The state of the transactions continues from one group to the next, but each group writes its own index. */
+class Transactions {
+  readonly seen: CleanedTransactions
+  onKeptAbort: (transaction: AbortedTransaction) => void = () => {}
+
+  constructor(aborted: readonly AbortedTransaction[]) {
+    this.seen = new CleanedTransactions(aborted, (transaction) => this.onKeptAbort(transaction))
+  }
+}
+
+/** Whether the keys of the batch count. Those of markers and of aborted transactions do not. */
+function haveKeysToKeep(batch: Buffer, transactions: CleanedTransactions): boolean {
+  if (!isControl(batchAttributes(batch, 0))) return !transactions.onBatchRead(batch)
+  transactions.onControlBatchRead(batch)
+  return false
+}
+
+/** Puts the keys of the dirty section into the offset map, and knows the last offset for which the map had room. */
+class DirtyKeys {
+  readonly #map: OffsetMap
+  readonly #options: { readonly firstOffset: number; readonly decompressedBytesMax: number }
+  readonly #scratch = new Scratch()
+  /** All keys up to this offset are in the map. */
+  lastMappedOffset: number
+
+  constructor(map: OffsetMap, options: { readonly firstOffset: number; readonly decompressedBytesMax: number }) {
+    this.#map = map
+    this.#options = options
+    this.lastMappedOffset = options.firstOffset - 1
+  }
+
+  /** Returns false if the map was full at the record behind `lastMappedOffset`. */
+  add(batch: Buffer): boolean {
+    const { firstOffset, decompressedBytesMax } = this.#options
+    const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
+    const cursor = new RecordCursor(section, 0, section.length)
+    const baseOffset = batchBaseOffset(batch, 0)
+    // All records before the batch are in the map.
+    this.lastMappedOffset = Math.max(this.lastMappedOffset, baseOffset - 1)
+    for (let index = 0; index < batchRecordCount(batch, 0); index++) {
+      if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
+      const offset = baseOffset + cursor.offsetDelta
+      const key = cursor.key()
+      if (key !== null && offset >= firstOffset && !this.#map.put(key, offset)) return false
+      this.lastMappedOffset = Math.max(this.lastMappedOffset, offset)
+    }
+    return true
+  }
+}
+
+interface SizedSegment extends SourceSegment {
+  readonly offsetIndexBytes: number
+  readonly timeIndexBytes: number
+}
+
+interface GroupLimits {
+  readonly segmentBytes: number
+  readonly segmentIndexBytes: number
+  /** Where the last segment ends. */
+  readonly endOffset: number
+}
+
+/** Decides which neighbouring segments become one cleaned segment: as many as fit, so that a log has few small segments. */
+function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
+  const groups: SizedSegment[][] = []
+  let sums = { bytes: 0, offsetIndexBytes: 0, timeIndexBytes: 0 }
+  for (const [index, segment] of segments.entries()) {
+    const lastOffset = (segments[index + 1]?.baseOffset ?? limits.endOffset) - 1
+    const group = groups.at(-1)
+    const joined = {
+      bytes: sums.bytes + segment.bytes,
+      offsetIndexBytes: sums.offsetIndexBytes + segment.offsetIndexBytes,
+      timeIndexBytes: sums.timeIndexBytes + segment.timeIndexBytes,
+    }
+    const fits =
+      joined.bytes <= limits.segmentBytes &&
+      joined.offsetIndexBytes <= limits.segmentIndexBytes &&
+      joined.timeIndexBytes <= limits.segmentIndexBytes
+    if (group !== undefined && fits && lastOffset - group[0]!.baseOffset <= RELATIVE_OFFSET_MAX) {
+      group.push(segment)
+      sums = joined
+    } else {
+      groups.push([segment])
+      sums = { ...segment }
+    }
+  }
+  return groups
+}

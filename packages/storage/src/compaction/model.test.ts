@@ -1,0 +1,438 @@
+/**
+ * A log is compacted while it is written to and read, through crashes and clean stops, and compared with a model that
+ * knows every record that was ever appended. By seeds: `COMPACTION_SEED` replays one, `COMPACTION_SEEDS` asks for more.
+ */
+import assert from 'node:assert/strict'
+import { dirname } from 'node:path'
+import { test } from 'node:test'
+import { type Random, seededRandom } from '@ottla/base'
+import type { Disk } from '@ottla/base/disk'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { EventLoopThreads } from '@ottla/base/threads'
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseTimestamp,
+  batchesIn,
+  batchLastOffset,
+  type Codec,
+  hasDeleteHorizon,
+  readRecords,
+} from '@ottla/protocol/records'
+import { Journal } from '../journal/journal.ts'
+import type { Log } from '../log.ts'
+import {
+  compactionFixture,
+  forgetTails,
+  type KeyedRecord,
+  keyedBatch,
+  TEST_LIMITS,
+} from '../testing/compaction-fixture.ts'
+import { DIRECTORY, type LogFixture, NOW_MS, readBatches } from '../testing/log-fixture.ts'
+import { compactLog } from './compact-log.ts'
+
+const SEEDS = 40
+const LIVES = 4
+const STEPS_MAX = 80
+const KEYS = 8
+const PRODUCERS = 2
+const BATCH_RECORDS_MAX = 4
+const DELETE_RETENTION_MS = 400
+const PASSES_MAX = 3
+const JOURNAL_FILE_BYTES_MAX = 6 * 4096
+/** After a crash everything ends in this time, except what waits for a sync. */
+const AFTERMATH_MS = 1000
+const CODECS: readonly Codec[] = ['none', 'none', 'gzip', 'snappy', 'lz4', 'zstd']
+
+interface ModelRecord {
+  readonly offset: number
+  readonly key: string
+  readonly value: string | null
+  readonly timestampMs: number
+  /** When a compaction that may have stamped it began; only tombstones are. */
+  stampedMs: number
+  /** What had outdated it was cut off: a compaction may have removed it before. */
+  wasOutdated: boolean
+}
+
+/** What is known through all lives. */
+class Model {
+  readonly random: Random
+  records: ModelRecord[] = []
+  logEndOffset = 0
+  logStartOffset = 0
+  syncedOffset = 0
+  recoveryPoint = 0
+  cleanShutdown = false
+  firstDirtyOffset = 0
+  /** A truncation is under way, and may have removed what lies behind this offset. */
+  cutAfter = Number.POSITIVE_INFINITY
+  compactions = 0
+  recordsGone = 0
+  readonly hasJournal: boolean
+  readonly nextSequence = new Map<number, number>()
+  readonly lastBatch = new Map<number, Buffer>()
+
+  constructor(random: Random) {
+    this.random = random
+    this.hasJournal = random.below(3) > 0
+  }
+
+  /** What was not synced may be gone. */
+  settleAt(logEndOffset: number): void {
+    assert.ok(logEndOffset >= this.syncedOffset, `everything synced is there: ${logEndOffset} < ${this.syncedOffset}`)
+    assert.ok(logEndOffset <= this.logEndOffset, 'nothing is made up')
+    this.cutTo(logEndOffset)
+  }
+
+  cutTo(logEndOffset: number): void {
+    const cut = new Set(this.records.filter(({ offset }) => offset >= logEndOffset).map(({ key }) => key))
+    this.records = this.records.filter(({ offset }) => offset < logEndOffset)
+    for (const record of this.records) record.wasOutdated ||= cut.has(record.key)
+    for (const [producerId, batch] of this.lastBatch) {
+      if (batchLastOffset(batch, 0) < logEndOffset) continue
+      // Which of its batches is the last one now is not kept: it begins anew, as after a restart of the producer.
+      this.lastBatch.delete(producerId)
+      this.nextSequence.delete(producerId)
+    }
+    this.logEndOffset = logEndOffset
+    this.cutAfter = Number.POSITIVE_INFINITY
+    this.syncedOffset = logEndOffset
+    this.recoveryPoint = Math.min(this.recoveryPoint, logEndOffset)
+    this.firstDirtyOffset = Math.min(this.firstDirtyOffset, logEndOffset)
+  }
+}
+
+/** One life of the log. */
+class Life {
+  readonly #log: Log
+  readonly #model: Model
+  readonly #fixture: LogFixture
+  readonly #stop = new AbortController()
+  #compaction: Promise<void> | null = null
+  /** Removals of segments. Other steps go on meanwhile. */
+  #removal: Promise<void> = Promise.resolve()
+  /** What the compaction's checks have found. */
+  #wrong: unknown = null
+
+  constructor(log: Log, model: Model, fixture: LogFixture) {
+    this.#log = log
+    this.#model = model
+    this.#fixture = fixture
+  }
+
+  async step(): Promise<void> {
+    if (this.#wrong !== null) throw this.#wrong
+    const { random } = this.#model
+    const kind = random.below(20)
+    if (kind < 9) this.#append()
+    else if (kind < 11) await this.#sync()
+    else if (kind < 13) this.#log.roll()
+    else if (kind < 14) await this.#deleteRecords()
+    else if (kind < 16) this.#compact()
+    else if (kind < 18) await this.#readWhile(random.below(30))
+    else if (random.below(10) > 0) await this.#fixture.time.run(random.below(300))
+    else await this.#truncate()
+  }
+
+  /** As after an unclean election. */
+  async #truncate(): Promise<void> {
+    const model = this.#model
+    const { logStartOffset, logEndOffset, random } = model
+    if (logStartOffset === logEndOffset) return
+    const offset = logStartOffset + random.below(logEndOffset - logStartOffset)
+    model.recoveryPoint = Math.min(model.recoveryPoint, offset)
+    model.firstDirtyOffset = Math.min(model.firstDirtyOffset, offset)
+    // A crash leaves the log cut or not; it then ends where the last batch does that compaction has left before the
+    // cut.
+    model.syncedOffset = logStartOffset
+    const truncation = this.#log.changes.truncateTo(offset)
+    truncation.catch(() => {})
+    model.cutAfter = offset - BATCH_RECORDS_MAX
+    if (random.below(2) === 0) await this.#readWhile(random.below(30))
+    await this.#fixture.finished(truncation)
+    model.cutTo(this.#log.logEndOffset)
+    model.syncedOffset = model.logEndOffset
+  }
+
+  interrupt(): void {
+    this.#stop.abort()
+  }
+
+  /** Resolves when nothing runs any more. */
+  async end(): Promise<void> {
+    await this.#fixture.finished(Promise.all([this.#compaction, this.#removal]))
+  }
+
+  async stop(): Promise<void> {
+    this.interrupt()
+    await this.end()
+    if (this.#wrong !== null) throw this.#wrong
+    await this.#fixture.finished(this.#log[Symbol.asyncDispose]())
+  }
+
+  #append(): void {
+    const model = this.#model
+    const { random } = model
+    const timestampMs = this.#fixture.time.wallMs()
+    const records = Array.from({ length: 1 + random.below(BATCH_RECORDS_MAX) }, (): KeyedRecord => {
+      const value = random.below(4) === 0 ? null : String(random.below(1000)).repeat(1 + random.below(20))
+      return { key: `k${random.below(KEYS)}`, value, timestampMs }
+    })
+    const offset = model.logEndOffset
+    const batch = this.#batchOf(records)
+    this.#log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: timestampMs })
+    for (const [index, { key, value }] of records.entries()) {
+      model.records.push({
+        offset: offset + index,
+        key: key!,
+        value,
+        timestampMs,
+        stampedMs: Infinity,
+        wasOutdated: false,
+      })
+    }
+    model.logEndOffset += records.length
+    assert.equal(this.#log.logEndOffset, model.logEndOffset)
+  }
+
+  #batchOf(records: readonly KeyedRecord[]): Buffer {
+    const { random, nextSequence, lastBatch, logEndOffset } = this.#model
+    const codec = CODECS[random.below(CODECS.length)]!
+    const producerId = random.below(PRODUCERS + 1) - 1
+    if (producerId < 0) return keyedBatch(records, { codec })
+    const baseSequence = nextSequence.get(producerId) ?? 0
+    nextSequence.set(producerId, baseSequence + records.length)
+    const batch = keyedBatch(records, { codec, producerId, producerEpoch: 0, baseSequence, baseOffset: logEndOffset })
+    lastBatch.set(producerId, batch)
+    return batch
+  }
+
+  async #sync(): Promise<void> {
+    const offset = this.#model.logEndOffset
+    await this.#fixture.finished(this.#log.whenSynced())
+    this.#model.syncedOffset = Math.max(this.#model.syncedOffset, offset)
+    if (this.#model.random.below(2) === 0) this.#model.recoveryPoint = this.#log.settledOffset
+  }
+
+  async #deleteRecords(): Promise<void> {
+    const model = this.#model
+    if (model.random.below(3) > 0 || model.syncedOffset <= model.logStartOffset) return
+    model.logStartOffset += model.random.below(model.syncedOffset - model.logStartOffset + 1)
+    this.#log.changes.advanceLogStartOffset(model.logStartOffset)
+    const count = model.random.below(3)
+    this.#removal = this.#removal.then(() => this.#removeOldest(count, model.logStartOffset)).catch(this.#noteWrong)
+  }
+
+  async #removeOldest(count: number, offset: number): Promise<void> {
+    for (let left = count; left > 0 && this.#log.changes.canShrink; left--) await this.#log.changes.removeOldest(offset)
+  }
+
+  readonly #noteWrong = (error: Error): void => {
+    if (error.name === 'AssertionError') this.#wrong = error
+  }
+
+  #compact(): void {
+    if (this.#compaction !== null) return
+    this.#compaction = this.#runPasses(1 + this.#model.random.below(PASSES_MAX))
+      .catch(this.#noteWrong)
+      .finally(() => {
+        this.#compaction = null
+      })
+  }
+
+  /** One right after the other, as where the keys do not fit into memory. */
+  async #runPasses(count: number): Promise<void> {
+    for (let pass = 0; pass < count; pass++) {
+      if (pass > 0) this.#crashSoon()
+      if (!(await this.#runPass())) return
+    }
+  }
+
+  /** Often where the last pass has just ended: what it has done to names may not be durable yet. */
+  #crashSoon(): void {
+    const { random } = this.#model
+    const { disk } = this.#fixture
+    if (random.below(2) === 0) disk.crashAtOperation(disk.operations + 1 + random.below(8))
+  }
+
+  async #runPass(): Promise<boolean> {
+    const model = this.#model
+    const { random } = model
+    const nowMs = this.#fixture.time.wallMs()
+    const { disk, time } = this.#fixture
+    for (const record of model.records) record.stampedMs = Math.min(record.stampedMs, nowMs)
+    const firstDirtyOffset = Math.max(model.firstDirtyOffset, model.logStartOffset)
+    if (this.#log.compactableBelow(model.syncedOffset).endOffset <= firstDirtyOffset) return false
+    const outcome = await compactLog(this.#log, {
+      threads: new EventLoopThreads({ disk, clock: time, timers: time }),
+      limits: {
+        ...TEST_LIMITS,
+        deleteRetentionMs: DELETE_RETENTION_MS,
+        readBytes: 100 + random.below(2000),
+        mapBytesMax: 24 * (2 + random.below(2 * KEYS)),
+        segmentBytes: 200 + random.below(2000),
+      },
+      firstDirtyOffset,
+      belowOffset: model.syncedOffset,
+      nowMs,
+      deletionsDueMs: nowMs,
+      onDeletionsRemoved: async () => {},
+      signal: this.#stop.signal,
+      // Steps come with time, so that writes and reads come between them.
+      bytesPerSecondMax: 10_000 + random.below(100_000),
+    })
+    if (outcome.kind !== 'compacted') return false
+    model.compactions++
+    model.firstDirtyOffset = outcome.nextDirtyOffset
+    this.#checkCompacted(outcome.nextDirtyOffset, nowMs)
+    return true
+  }
+
+  /** A reader that is under way while whatever else happens happens. */
+  async #readWhile(forMs: number): Promise<void> {
+    const { random, logStartOffset, logEndOffset } = this.#model
+    if (random.below(2) === 0) forgetTails(this.#fixture)
+    const from = logStartOffset + random.below(logEndOffset - logStartOffset + 1)
+    const reading = readBatches(this.#log, from)
+    reading.catch(() => {})
+    await this.#fixture.time.run(forMs)
+    checkRead(await this.#fixture.finished(reading), this.#model, { from, nowMs: this.#fixture.time.wallMs() })
+  }
+
+  /** No key twice in what is compacted, and no tombstone that was due. */
+  #checkCompacted(endOffset: number, nowMs: number): void {
+    const seen = new Set<string>()
+    for (const batch of storedIn(this.#fixture.disk).toReversed()) {
+      const isPast = hasDeleteHorizon(batchAttributes(batch, 0)) && batchBaseTimestamp(batch, 0) <= nowMs
+      // Of a batch that was known in part the next compaction decides.
+      const isDue = isPast && batchLastOffset(batch, 0) < endOffset
+      for (const { offset, key, value } of readRecords(batch).toReversed()) {
+        // What is deleted is nobody's business any more.
+        if (offset >= endOffset || offset < this.#log.logStartOffset) continue
+        assert.ok(!(isDue && value === null), `the tombstone at ${offset} was due`)
+        assert.ok(!seen.has(String(key)), `offset ${offset} is not its key's newest below ${endOffset}`)
+        seen.add(String(key))
+      }
+    }
+  }
+}
+
+/** The batches of all segments' files, whatever is in memory. */
+function storedIn(disk: Disk): Buffer[] {
+  const names = disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.log'))
+  return names.flatMap(({ name }) => [...batchesIn(disk.readFile(`${DIRECTORY}/${name}`))])
+}
+
+interface ReadRange {
+  readonly from: number
+  readonly nowMs: number
+}
+
+/** What a reader sees: records that were appended, in order, and every one that has no reason to be gone. */
+function checkRead(batches: readonly Buffer[], model: Model, { from, nowMs }: ReadRange): void {
+  const found = new Set<number>()
+  let end = -1
+  for (const batch of batches) {
+    assert.ok(batchBaseOffset(batch, 0) >= end, 'batches are in order')
+    end = batchLastOffset(batch, 0) + 1
+    for (const { offset, key, value, timestamp } of readRecords(batch)) {
+      const expected = model.records.find((record) => record.offset === offset)
+      assert.ok(expected !== undefined, `there is a record at ${offset}`)
+      const actual = [String(key), value === null ? null : String(value), timestamp]
+      assert.deepEqual(actual, [expected.key, expected.value, expected.timestampMs], `the record at ${offset}`)
+      found.add(offset)
+    }
+  }
+  for (const record of model.records) {
+    if (record.offset < Math.max(from, model.logStartOffset) || found.has(record.offset)) continue
+    if (record.offset > model.cutAfter) continue
+    assert.ok(mayBeGone(record, model, nowMs), `the record at ${record.offset} is there`)
+    model.recordsGone++
+  }
+}
+
+function mayBeGone(record: ModelRecord, { records }: Model, nowMs: number): boolean {
+  const { offset, key, value, stampedMs } = record
+  if (record.wasOutdated) return true
+  if (records.some((newer) => newer.key === key && newer.offset > offset)) return true
+  return value === null && nowMs >= stampedMs + DELETE_RETENTION_MS
+}
+
+/** The log as the last life left it. */
+async function opened(model: Model, fixture: LogFixture, journal: Journal): Promise<Log> {
+  const { cleanShutdown, recoveryPoint, logStartOffset } = model
+  const log = await fixture.finished(fixture.open({ cleanShutdown, recoveryPoint, logStartOffset, journal }))
+  model.cleanShutdown = false
+  log.verify()
+  model.settleAt(log.logEndOffset)
+  model.logStartOffset = log.logStartOffset
+  model.firstDirtyOffset = Math.min(model.firstDirtyOffset, log.logEndOffset)
+  const batches = await fixture.finished(readBatches(log))
+  checkRead(batches, model, { from: log.logStartOffset, nowMs: fixture.time.wallMs() })
+  for (const batch of model.lastBatch.values()) {
+    if (batchBaseOffset(batch, 0) < log.logStartOffset) continue
+    assert.equal(log.producers.check(batch, 0, NOW_MS).kind, 'duplicate', 'a producer’s last batch is known')
+  }
+  return log
+}
+
+function openJournal({ random, hasJournal, cleanShutdown }: Model, fixture: LogFixture): Promise<Journal> {
+  const { disk, syncs, time: timers, logger } = fixture
+  const options = { isOn: hasJournal, isStale: cleanShutdown, fileBytesMax: JOURNAL_FILE_BYTES_MAX }
+  return Journal.open({ disk, syncs, clock: timers, timers, logger, random, directory: dirname(DIRECTORY), ...options })
+}
+
+async function live(model: Model, fixture: LogFixture): Promise<void> {
+  fixture.failures = []
+  let life: Life | null = null
+  try {
+    const journal = await fixture.finished(openJournal(model, fixture))
+    life = new Life(await opened(model, fixture, journal), model, fixture)
+    const steps = model.random.below(STEPS_MAX)
+    for (let i = 0; i < steps && fixture.failures.length === 0; i++) await life.step()
+    await life.stop()
+    await fixture.finished(journal.close())
+    if (fixture.failures.length > 0 || !journal.isEmpty) return
+    model.syncedOffset = model.logEndOffset
+    model.recoveryPoint = model.logEndOffset
+    model.cleanShutdown = true
+  } catch (error) {
+    if ((error as Error).name === 'AssertionError') throw error
+  } finally {
+    life?.interrupt()
+    await fixture.time.run(AFTERMATH_MS)
+    if (model.random.below(3) === 0) fixture.disk.killProcess()
+    else fixture.disk.crash()
+    await life?.end()
+  }
+}
+
+async function run(seed: number): Promise<Model> {
+  const random = seededRandom(`compaction ${seed}`)
+  const model = new Model(random)
+  const settings = { segmentBytes: model.hasJournal ? 1500 : 700, indexIntervalBytes: 150, segmentIndexBytes: 4096 }
+  const delays = seededRandom(`syncs ${seed}`)
+  const syncMsMax = [0, 4, 40][delays.below(3)]!
+  const syncMs = () => delays.below(syncMsMax + 1)
+  const fixture = compactionFixture({ settings, random: seededRandom(`disk ${seed}`), syncMs })
+  for (let lives = 0; lives < LIVES; lives++) {
+    if (random.below(4) > 0) fixture.disk.crashAtOperation(fixture.disk.operations + 1 + random.below(400))
+    await live(model, fixture)
+  }
+  await live(model, fixture)
+  return model
+}
+
+test('a log that is compacted while it is written, read and crashed keeps what it must', async () => {
+  let compactions = 0
+  let recordsGone = 0
+  const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
+    const model = await run(seed)
+    compactions += model.compactions
+    recordsGone += model.recordsGone
+  })
+  if (!isWhole) return
+  assert.ok(compactions >= SEEDS, `${compactions} compactions came to their end`)
+  assert.ok(recordsGone > SEEDS, 'readers have found gaps')
+})

@@ -1,0 +1,31 @@
+/**
+ * Decides which deletions a compaction removes: tombstones, and markers of transactions without records. Notes up to which
+ * offset it has removed any, because a replica that has missed them must not continue behind them.
+ */
+import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
+import type { CompactionInput, CompactionStats } from './compaction-job.ts'
+
+export class RemovedDeletions {
+  readonly #input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>
+  readonly #stats: CompactionStats
+  /** All removed deletions are below this offset. */
+  endOffset = 0
+
+  constructor(input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>, stats: CompactionStats) {
+    this.#input = input
+    this.#stats = stats
+  }
+
+  /** Whether a deletion in this batch is removed. The caller has found that no record needs it here. */
+  removes(batch: Buffer): boolean {
+    const { nowMs, deletionsDueMs } = this.#input
+    const horizonMs = batchBaseTimestamp(batch, 0)
+    if (!hasDeleteHorizon(batchAttributes(batch, 0)) || horizonMs > nowMs) return false
+    if (horizonMs > deletionsDueMs) {
+      this.#stats.deletionsKept++
+      return false
+    }
+    this.endOffset = Math.max(this.endOffset, batchLastOffset(batch, 0) + 1)
+    return true
+  }
+}

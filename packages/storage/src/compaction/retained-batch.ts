@@ -1,0 +1,275 @@
+/**
+ * Owns what compaction keeps of one batch: it selects the records, and builds a new batch of them. The records keep
+ * their offsets and timestamps, and the batch its producer id, epoch and sequence, so that a reader only sees gaps.
+ *
+ * Tombstones, and markers of transactions without records, get a delete horizon (KIP-534): attribute bit 6 is set, and
+ * the base timestamp of the batch becomes the time until which they stay. The timestamp deltas of the records change
+ * with it.
+ *
+ * The horizon of a tombstone begins with the compaction that removes the older records of its key: until then consumers
+ * may read these records, and must learn of the deletion. So a horizon in the dirty section, which a leader that
+ * compacted earlier has written, is replaced.
+ */
+import { assert } from '@ottla/base'
+import {
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchBaseOffset,
+  batchLastOffset,
+  batchRecordCount,
+  codecOf,
+  compress,
+  compressionOf,
+  DELETE_HORIZON_FLAG,
+  decompress,
+  emptiedBatch,
+  exactTimestamp,
+  hasDeleteHorizon,
+  headerToRewrite,
+  isControl,
+  isLogAppendTime,
+  type NewBatchHeader,
+  RecordCursor,
+  RecordFormatError,
+  readVarlong64,
+  Scratch,
+  varintBytes,
+  writeBatchHeader,
+  writeVarint,
+  writeVarlong64,
+} from '@ottla/protocol/records'
+import { CorruptLogError } from '../log-errors.ts'
+import type { CompactionStats } from './compaction-job.ts'
+import type { OffsetMap } from './offset-map.ts'
+import type { RemovedDeletions } from './removed-tombstones.ts'
+
+/** A longer size (varint), and the longest timestamp delta (varlong) instead of one byte. */
+const RECORD_GROWTH_BYTES_MAX = 5 + 10
+const VARLONG_BYTES_MAX = 10
+
+export interface RetentionOptions {
+  readonly map: OffsetMap
+  /** Below this offset, an earlier compaction has removed the records that tombstones delete. */
+  readonly firstDirtyOffset: number
+  /** The map has all keys up to this offset, inclusive. */
+  readonly mappedOffset: number
+  readonly nowMs: number
+  readonly deleteRetentionMs: number
+  readonly decompressedBytesMax: number
+  readonly deletions: RemovedDeletions
+  readonly stats: CompactionStats
+}
+
+/** What compaction decides about a batch before it reads the records. */
+export interface BatchFate {
+  /** All its records are removed. */
+  readonly discards: boolean
+  /** The batch stays even without records, because it is the last one of its producer or of its segment. */
+  readonly keepsEmpty: boolean
+  /** A control batch whose transaction has no batches any more. It is removed after its delete horizon. */
+  readonly isSpentMarker: boolean
+}
+
+export class BatchRetention {
+  readonly #options: RetentionOptions
+  readonly #scratch = new Scratch()
+  readonly #kept = new KeptRecords()
+
+  constructor(options: RetentionOptions) {
+    this.#options = options
+  }
+
+  /** The batch itself if it does not change; null if nothing is kept. Valid until the next call. */
+  retained(batch: Buffer, fate: BatchFate): Buffer | null {
+    const { stats } = this.#options
+    const count = batchRecordCount(batch, 0)
+    stats.recordsRead += count
+    const kept = this.#kept
+    kept.clear()
+    if (!fate.discards) this.#selectRecords(batch, kept)
+    stats.recordsKept += kept.count
+    if (kept.count === 0) return fate.keepsEmpty ? emptiedBatch(batch) : null
+    const needsHorizon =
+      (kept.hasTombstone && this.#beginsHorizon(batch)) ||
+      (fate.isSpentMarker && !hasDeleteHorizon(batchAttributes(batch, 0)))
+    if (kept.count === count && !needsHorizon) return batch
+    return needsHorizon ? this.#withHorizon(batch, kept) : rebuilt(batch, kept)
+  }
+
+  /**
+   * Whether this compaction removes the records that the tombstones delete, or an earlier one did without setting a
+   * horizon.
+   */
+  #beginsHorizon(batch: Buffer): boolean {
+    const { mappedOffset } = this.#options
+    return this.#isDirty(batch)
+      ? batchLastOffset(batch, 0) <= mappedOffset
+      : !hasDeleteHorizon(batchAttributes(batch, 0))
+  }
+
+  #isDirty(batch: Buffer): boolean {
+    return batchLastOffset(batch, 0) >= this.#options.firstDirtyOffset
+  }
+
+  #selectRecords(batch: Buffer, kept: KeptRecords): void {
+    const section = recordsOf(batch, this.#options.decompressedBytesMax, this.#scratch)
+    const cursor = new RecordCursor(section, 0, section.length)
+    const attributes = batchAttributes(batch, 0)
+    const { deletions } = this.#options
+    const isDirty = this.#isDirty(batch)
+    const baseOffset = batchBaseOffset(batch, 0)
+    const count = batchRecordCount(batch, 0)
+    for (let index = 0; index < count; index++) {
+      if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
+      if (!isControl(attributes)) {
+        if (!this.#isNewest(cursor, baseOffset + cursor.offsetDelta)) continue
+        if (cursor.valueLength < 0 && !isDirty && deletions.removes(batch)) continue
+      }
+      kept.add(cursor)
+    }
+    if (cursor.position !== section.length) throw RecordFormatError.at(count, 'bytes-left')
+  }
+
+  /** Whether the map has no newer record of the key. */
+  #isNewest(record: RecordCursor, offset: number): boolean {
+    const { map, mappedOffset, stats } = this.#options
+    if (offset > mappedOffset) return true
+    const key = record.key()
+    if (key === null) {
+      stats.recordsWithoutKey++
+      return false
+    }
+    return offset >= map.get(key)
+  }
+
+  #withHorizon(batch: Buffer, kept: KeptRecords): Buffer {
+    const { nowMs, deleteRetentionMs } = this.#options
+    const horizonMs = Math.min(nowMs + deleteRetentionMs, Number.MAX_SAFE_INTEGER)
+    const attributes = batchAttributes(batch, 0)
+    const { baseTimestampMs, maxTimestampMs } = headerToRewrite(batch, 0)
+    const shiftMs = baseTimestampMs - BigInt(horizonMs)
+    const fixedDeltaMs = isLogAppendTime(attributes) ? maxTimestampMs - BigInt(horizonMs) : null
+    const records = kept.rewritten((deltaMs) => fixedDeltaMs ?? deltaMs + shiftMs)
+    return assemble(batch, records, {
+      ...keptHeader(batch, kept),
+      baseTimestampMs: horizonMs,
+      attributes: attributes | DELETE_HORIZON_FLAG,
+    })
+  }
+}
+
+/** The records that are kept, as ranges of the uncompressed batch. */
+class KeptRecords {
+  #section: Buffer = Buffer.alloc(0)
+  /** Start and end of each range of neighbouring records. */
+  readonly #runs: number[] = []
+  readonly #starts: number[] = []
+  #maxDeltaMs = Number.NEGATIVE_INFINITY
+  count = 0
+  hasTombstone = false
+
+  /** Relative to the base timestamp of the batch. */
+  get maxDeltaMs(): number {
+    return this.#maxDeltaMs
+  }
+
+  clear(): void {
+    this.#runs.length = 0
+    this.#starts.length = 0
+    this.#maxDeltaMs = Number.NEGATIVE_INFINITY
+    this.count = 0
+    this.hasTombstone = false
+  }
+
+  add(record: RecordCursor): void {
+    this.#section = record.buffer
+    if (this.#runs.at(-1) === record.startAt) this.#runs[this.#runs.length - 1] = record.position
+    else this.#runs.push(record.startAt, record.position)
+    this.#starts.push(record.startAt)
+    this.#maxDeltaMs = Math.max(this.#maxDeltaMs, record.timestampDelta)
+    if (record.valueLength < 0) this.hasTombstone = true
+    this.count++
+  }
+
+  /** The bytes of the records, back to back. */
+  joined(): Buffer {
+    const parts: Buffer[] = []
+    for (let run = 0; run < this.#runs.length; run += 2) {
+      parts.push(this.#section.subarray(this.#runs[run]!, this.#runs[run + 1]!))
+    }
+    return parts.length === 1 ? parts[0]! : Buffer.concat(parts)
+  }
+
+  /** The bytes of the records, with other timestamp deltas. */
+  rewritten(newDelta: (deltaMs: bigint) => bigint): Buffer {
+    const bytesMax = this.#section.length + this.count * RECORD_GROWTH_BYTES_MAX
+    const into = Buffer.allocUnsafe(bytesMax)
+    const cursor = new RecordCursor(this.#section, 0, this.#section.length)
+    const delta = Buffer.allocUnsafe(VARLONG_BYTES_MAX)
+    let at = 0
+    for (const start of this.#starts) {
+      cursor.moveTo(start)
+      const isRecord = cursor.next()
+      assert(isRecord, 'A record that was read once is read again')
+      const deltaAt = behindVarint(this.#section, start) + 1
+      const bytes = writeVarlong64(delta, newDelta(readVarlong64(this.#section, deltaAt)), 0)
+      at = writeRecord(into, at, { cursor, deltaAt, delta: delta.subarray(0, bytes) })
+    }
+    return into.subarray(0, at)
+  }
+}
+
+/** Writes the record at the cursor with another timestamp delta, which is a varlong. Returns the position behind it. */
+function writeRecord(
+  into: Buffer,
+  start: number,
+  { cursor, deltaAt, delta }: { cursor: RecordCursor; deltaAt: number; delta: Buffer },
+): number {
+  const { buffer, position } = cursor
+  const restAt = behindVarint(buffer, deltaAt)
+  const bodyBytes = 1 + delta.length + (position - restAt)
+  let at = writeVarint(into, bodyBytes, start)
+  assert(at === start + varintBytes(bodyBytes), 'A varint has the size that it was measured to have')
+  // The attributes.
+  into[at++] = buffer[deltaAt - 1]!
+  at += delta.copy(into, at)
+  buffer.copy(into, at, restAt, position)
+  return at + (position - restAt)
+}
+
+function behindVarint(buffer: Buffer, start: number): number {
+  let at = start
+  while (buffer[at]! >= 0x80) at++
+  return at + 1
+}
+
+function rebuilt(batch: Buffer, kept: KeptRecords): Buffer {
+  return assemble(batch, kept.joined(), keptHeader(batch, kept))
+}
+
+/** The header for the kept records. The base timestamp stays the same, so the deltas do too. */
+function keptHeader(batch: Buffer, kept: KeptRecords): NewBatchHeader {
+  const header = headerToRewrite(batch, 0)
+  const newestMs = exactTimestamp(batch, 0, kept.maxDeltaMs)
+  const maxTimestampMs = isLogAppendTime(header.attributes) ? header.maxTimestampMs : newestMs
+  return { ...header, recordCount: kept.count, maxTimestampMs }
+}
+
+function assemble(batch: Buffer, records: Buffer, header: NewBatchHeader): Buffer {
+  const codec = codecOf(compressionOf(batchAttributes(batch, 0)))
+  assert(codec !== undefined, 'A batch that was read has a codec')
+  const section = compress(codec, records)
+  const built = Buffer.allocUnsafe(BATCH_OVERHEAD + section.length)
+  section.copy(built, BATCH_OVERHEAD)
+  writeBatchHeader(built, 0, { ...header, sizeBytes: built.length })
+  return built
+}
+
+/** The uncompressed records. Valid until the next use of `scratch`. */
+export function recordsOf(batch: Buffer, maxBytes: number, scratch: Scratch): Buffer {
+  const codec = codecOf(compressionOf(batchAttributes(batch, 0)))
+  if (codec === undefined) throw new CorruptLogError(`Cannot compact batch ${batchBaseOffset(batch, 0)}: unknown codec`)
+  // A batch without records has no compressed data.
+  if (batch.length === BATCH_OVERHEAD) return batch.subarray(BATCH_OVERHEAD)
+  return decompress(codec, batch.subarray(BATCH_OVERHEAD), { maxBytes, scratch })
+}

@@ -1,0 +1,67 @@
+/**
+ * Owns the renames by which a cleaned segment replaces its source segments. After a crash between any two renames,
+ * recovery/interrupted-operations.ts either finishes or undoes the replacement:
+ *
+ * 1. `.cleaned` files are renamed to `.swap`, the `.log` file last; then the names are synced. After an earlier crash
+ *    the start finds a `.cleaned` file and removes all of them; the sources are unchanged.
+ * 2. The source files are renamed to `.deleted`; then the names are synced. After a crash the start finds the `.swap`
+ *    files and finishes the replacement.
+ * 3. `.swap` is removed from the names, the `.log` file last; then the names are synced. After a crash the start finds
+ *    the `.swap` files, or only those of some indexes, which belong to the segment that has its final name already.
+ *
+ * Each step is durable before the next one. So a start never finds `.cleaned` files of the next compaction beside
+ * `.swap` files whose sources are gone. The log serves meanwhile, and reads the new segment from its `.swap` files. But it is
+ * neither truncated nor shortened: a start could then take the `.swap` files for a finished compaction of removed records.
+ */
+import type { Disk } from '@ottla/base/disk'
+import {
+  CLEANED_SUFFIX,
+  fileName,
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  SWAP_SUFFIX,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
+import type { LogFiles } from '../segment/log-files.ts'
+import type { Segment } from '../segment/segment.ts'
+
+/** The `.log` file comes last: until it has its new name, a start can repeat the other renames. */
+const SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
+
+export function hasCleanedFiles(disk: Disk, directory: string, baseOffset: number): boolean {
+  return disk.exists(`${directory}/${fileName(baseOffset, LOG_SUFFIX)}${CLEANED_SUFFIX}`)
+}
+
+/** Step 1. Rejects with DiskError. */
+export async function renameCleanedToSwap(logFiles: LogFiles, baseOffset: number): Promise<void> {
+  const { disk, directory } = logFiles
+  for (const suffix of SUFFIXES) {
+    const path = `${directory}/${fileName(baseOffset, suffix)}`
+    if (disk.exists(path + CLEANED_SUFFIX)) disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX)
+  }
+  await logFiles.syncNames()
+}
+
+/** The end of step 2, when the caller has renamed the sources, and step 3. Rejects with DiskError. */
+export async function renameSwapToFinal(logFiles: LogFiles, segment: Segment): Promise<void> {
+  const { disk, directory } = logFiles
+  const { baseOffset } = segment
+  await logFiles.syncNames()
+  for (const suffix of SUFFIXES) {
+    const path = `${directory}/${fileName(baseOffset, suffix)}`
+    if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)
+  }
+  segment.named()
+  // An index without entries was only needed to replace the old one: a segment without entries has no file.
+  const aborted = `${directory}/${fileName(baseOffset, TRANSACTION_INDEX_SUFFIX)}`
+  if (disk.stat(aborted)?.size === 0) disk.remove(aborted)
+  await logFiles.syncNames()
+}
+
+/** Removes the files of a compaction that was stopped. */
+export function removeCleanedFiles(disk: Disk, directory: string): void {
+  for (const { name } of disk.list(directory)) {
+    if (name.endsWith(CLEANED_SUFFIX)) disk.remove(`${directory}/${name}`)
+  }
+}

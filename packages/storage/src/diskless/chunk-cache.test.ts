@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { CACHE_PREFIX, ChunkCache } from './chunk-cache.ts'
+
+const DIRECTORY = '/data'
+const BYTES_MAX = 1000
+/** The cache leaves so much to the logs in any case. */
+const FREE_BYTES_MIN = 2 ** 28
+
+function world(seed: number | string = 1) {
+  const disk = new MemoryDisk({ random: seededRandom(seed), clock: new FakeTime() })
+  disk.makeDirectory(DIRECTORY)
+  const logger = new MemoryLogger()
+  const open = () => new ChunkCache({ disk, directory: DIRECTORY, logger, bytesMax: () => BYTES_MAX })
+  const sizes = () =>
+    disk
+      .list(DIRECTORY)
+      .filter(({ name }) => name.startsWith(CACHE_PREFIX))
+      .map(({ name }) => disk.stat(`${DIRECTORY}/${name}`)!.size)
+  const bytes = () => sizes().reduce((sum, size) => sum + size, 0)
+  return { disk, logger, open, sizes, bytes }
+}
+
+test('a chunk is read as it was written, or not at all, and the newest ones are there', async () => {
+  await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
+    const random = seededRandom(seed)
+    const { open, bytes } = world(seed)
+    using cache = open()
+    const written: { key: string; content: Buffer }[] = []
+    for (let number = 0; number < 200; number++) {
+      const content = Buffer.alloc(1 + random.below(300), number)
+      written.push({ key: `${number}`, content })
+      cache.keep(`${number}`, content)
+      for (const { key, content: expected } of written.slice(-30)) {
+        const position = random.below(expected.length)
+        const into = Buffer.alloc(expected.length - position)
+        if (await cache.read(key, into, position)) assert.deepEqual(into, expected.subarray(position))
+        else assert.ok(Number(key) <= number - 2, `${key} is not here at ${number}`)
+      }
+      assert.ok(bytes() <= BYTES_MAX)
+    }
+  })
+})
+
+test('what an earlier process has left is removed, and too large chunks are not kept', async () => {
+  const { open, sizes } = world()
+  using first = open()
+  first.keep('a', Buffer.alloc(100))
+  first.keep('b', Buffer.alloc(BYTES_MAX + 1))
+  assert.deepEqual([first.has('a'), first.has('b')], [true, false])
+  using second = open()
+  assert.deepEqual(sizes(), [])
+  assert.equal(await second.read('a', Buffer.alloc(1), 0), false)
+})
+
+test('the cache leaves half of the free space to the logs, and is gone after the end', async () => {
+  const { open, disk, sizes, bytes } = world()
+  disk.capacityBytes = FREE_BYTES_MIN + 1000
+  using cache = open()
+  for (let number = 0; number < 100; number++) cache.keep(`${number}`, Buffer.alloc(20))
+  assert.equal(bytes(), 500)
+  assert.deepEqual([cache.has('99'), cache.has('0')], [true, false])
+  cache[Symbol.dispose]()
+  assert.deepEqual(sizes(), [])
+})
+
+test('when other files need the space, the oldest chunks go, also if nobody reads or writes', async () => {
+  const { open, disk, bytes, logger } = world()
+  using cache = open()
+  for (let number = 0; number < 20; number++) cache.keep(`${number}`, Buffer.alloc(50))
+  assert.equal(bytes(), 1000)
+  disk.capacityBytes = FREE_BYTES_MIN + 1600
+  cache.giveBack()
+  assert.equal(bytes(), 800)
+  assert.deepEqual([cache.has('3'), cache.has('4')], [false, true])
+  disk.capacityBytes = 1000
+  cache.giveBack()
+  assert.equal(bytes(), 0)
+  disk.capacityBytes = Number.MAX_SAFE_INTEGER
+  disk.failNext({ operation: 'write', code: 'ENOSPC' })
+  for (const key of ['a', 'b']) cache.keep(key, Buffer.alloc(50))
+  assert.deepEqual([cache.has('a'), cache.has('b'), logger.lines.length], [false, true, 0])
+})
+
+test('what is being read when its file goes is read to its end', async () => {
+  const { open, disk } = world()
+  using cache = open()
+  cache.keep('a', Buffer.alloc(100, 'a'))
+  const into = Buffer.alloc(100)
+  const reading = cache.read('a', into, 0)
+  disk.capacityBytes = 0
+  cache.giveBack()
+  assert.deepEqual([cache.has('a'), await reading, into.toString()], [false, true, 'a'.repeat(100)])
+})
+
+test('a broker starts without the cache if its directory cannot be read', () => {
+  const { open, disk, logger } = world()
+  disk.failNext({ operation: 'list', code: 'EIO' })
+  using cache = open()
+  cache.keep('a', Buffer.alloc(100))
+  assert.deepEqual([cache.has('a'), logger.lines.length], [false, 1])
+})
+
+test('a disk that fails is told once, and nothing is read from it any more', async () => {
+  const { open, disk, logger } = world()
+  using cache = open()
+  cache.keep('a', Buffer.alloc(100))
+  disk.failNext({ operation: 'write', code: 'EIO' })
+  cache.keep('b', Buffer.alloc(100))
+  cache.keep('c', Buffer.alloc(100))
+  for (const key of ['a', 'b', 'c']) assert.equal(await cache.read(key, Buffer.alloc(1), 0), false)
+  assert.equal(logger.lines.length, 1)
+})

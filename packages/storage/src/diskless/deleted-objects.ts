@@ -1,0 +1,135 @@
+/**
+ * Remembers which shared objects were deleted. A replica that was away may still have references to them. If it is elected although it was not
+ * in sync, and the leader before it as well, nobody has copied these records. They are lost, and the copy of the partition goes on without
+ * them. A missing object alone does not say this: `object.store` may name the wrong place, and then nothing may be given up.
+ *
+ * The object store has a ledger for each broker. The broker changes it, and once the broker is removed, the controller:
+ * `{ "version": 1, "writers": [["writer", 17], …], "quarantined": [["writer", 40, 1700000000000], …] }`.
+ *
+ * - `writers`: the objects of this writer below this number were deleted, or will be at any moment. New writers are added at the end.
+ * - `quarantined`: the objects of this writer below this number have been in quarantine since this time (object-sweep.ts). Earlier
+ *   releases ignore the field and drop it when they write, which starts the quarantine again.
+ */
+import { bytesSource, hasFailed } from '@ottla/base/objects'
+import type { Uuid } from '@ottla/protocol'
+import type { TimedStore } from '../remote/timed-store.ts'
+import { deletedKey, isReference, placeOf, withoutRecords } from '../segment/diskless-reference.ts'
+
+const VERSION = 1
+/** Each start of a broker with diskless topics adds one. The oldest are forgotten. */
+const WRITERS_MAX = 1000
+/** The objects of further writers stay until there is a place for them. */
+export const QUARANTINED_MAX = 400
+/** Enough for both lists at their limits. Earlier releases read no more. */
+const BYTES_MAX = 64 * 1024
+
+export interface DeletedObjectsOptions {
+  readonly store: Pick<TimedStore, 'get' | 'put'>
+  readonly clusterId: () => string
+}
+
+export interface Quarantine {
+  readonly belowNumber: number
+  /** By the wall clock. */
+  readonly sinceMs: number
+}
+
+/** By writer. */
+export interface Ledger {
+  /** The number below which objects are deleted. */
+  readonly deleted: ReadonlyMap<Uuid, number>
+  readonly quarantined: ReadonlyMap<Uuid, Quarantine>
+}
+
+interface StoredLedger extends Ledger {
+  /** Of the object; null if there is none. */
+  readonly version: string | null
+}
+
+interface LedgerDocument {
+  readonly version: number
+  readonly writers: readonly (readonly [Uuid, number])[]
+  readonly quarantined?: readonly (readonly [Uuid, number, number])[]
+}
+
+const EMPTY: Ledger = { deleted: new Map(), quarantined: new Map() }
+
+export class DeletedObjects {
+  readonly #options: DeletedObjectsOptions
+
+  constructor(options: DeletedObjectsOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Called before objects are deleted. `decide` returns the further deletions, and all that is in quarantine from now on. Rejects with
+   * ObjectStoreError, also if another process has changed the ledger meanwhile.
+   */
+  async update(
+    brokerId: number,
+    decide: (ledger: Ledger) => Ledger,
+  ): Promise<{ readonly before: Ledger; readonly after: Ledger }> {
+    const { store, clusterId } = this.#options
+    const before = await this.read(brokerId)
+    const { deleted, quarantined } = decide(before)
+    const all = new Map(before.deleted)
+    for (const [writer, number] of deleted) all.set(writer, Math.max(number, all.get(writer) ?? 0))
+    const after = { deleted: new Map([...all].slice(-WRITERS_MAX)), quarantined }
+    const text = format(after)
+    if (text !== format(before)) {
+      const condition = before.version === null ? { onlyIfAbsent: true } : { ifMatch: before.version }
+      await store.put(deletedKey(clusterId(), brokerId), bytesSource(Buffer.from(text)), condition)
+    }
+    return { before, after }
+  }
+
+  /** The batches of a log, without records where a reference names a deleted object. Rejects with ObjectStoreError. */
+  async emptied(batches: readonly Buffer[]): Promise<readonly Buffer[]> {
+    const brokerIds = new Set(
+      batches.filter((one) => isReference(one, 0)).map((one) => placeOf(one, 0).object.brokerId),
+    )
+    const lists = new Map<number, Ledger['deleted']>()
+    for (const id of brokerIds) lists.set(id, (await this.read(id)).deleted)
+    return batches.map((batch) => {
+      if (!isReference(batch, 0)) return batch
+      const { brokerId, writer, number } = placeOf(batch, 0).object
+      return number < (lists.get(brokerId)!.get(writer) ?? 0) ? withoutRecords(batch) : batch
+    })
+  }
+
+  /** Rejects with ObjectStoreError. */
+  async read(brokerId: number): Promise<StoredLedger> {
+    const { store, clusterId } = this.#options
+    try {
+      const range = { position: 0, bytesMax: BYTES_MAX }
+      const { content, version } = await store.get(deletedKey(clusterId(), brokerId), range)
+      return { ...parse(content.toString()), version }
+    } catch (error) {
+      if (hasFailed(error, 'absent')) return { ...EMPTY, version: null }
+      throw error
+    }
+  }
+}
+
+function format({ deleted, quarantined }: Ledger): string {
+  return JSON.stringify({
+    version: VERSION,
+    writers: [...deleted],
+    quarantined: Array.from(quarantined, ([writer, { belowNumber, sinceMs }]) => [writer, belowNumber, sinceMs]),
+  } satisfies LedgerDocument)
+}
+
+/** Empty if this release cannot read the ledger: then no record is treated as lost, and each quarantine starts again. */
+function parse(text: string): Ledger {
+  try {
+    const { version, writers, quarantined = [] } = JSON.parse(text) as LedgerDocument
+    if (version !== VERSION) return EMPTY
+    return {
+      deleted: new Map(writers),
+      quarantined: new Map(quarantined.map(([writer, belowNumber, sinceMs]) => [writer, { belowNumber, sinceMs }])),
+    }
+  } catch (error) {
+    if (error instanceof SyntaxError) return EMPTY
+    throw error
+  }
+}

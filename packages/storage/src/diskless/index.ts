@@ -1,0 +1,8 @@
+/** The shared objects of diskless topics. */
+export { CACHE_PREFIX, ChunkCache } from './chunk-cache.ts'
+export { DeletedObjects, type Ledger, QUARANTINED_MAX, type Quarantine } from './deleted-objects.ts'
+export type { PrefetchOptions } from './merge-prefetch.ts'
+export { type MergedSegment, mergeSegment } from './merged-segment.ts'
+export { type FoundWriter, ObjectListing } from './object-listing.ts'
+export { ObjectWriter } from './object-writer.ts'
+export { type ReadObject, ReferencedBatches } from './referenced-batches.ts'

@@ -1,0 +1,89 @@
+/**
+ * Decides how many batches one merge takes, and reads the small ones from the object store before the upload starts.
+ *
+ * The timeout of an upload grows with its bytes. That covers large reads, which therefore stream into the upload, but not thousands of small
+ * ones. A merge ends at its limits, or before the first read that fails: what was read until then is uploaded, so each attempt makes progress.
+ */
+import { ObjectSourceError } from '@ottla/base/objects'
+import type { WithProbes } from '@ottla/base/probes'
+import { batchesIn } from '@ottla/protocol/records'
+import { type BatchPlace, followsInObject, isReference, placeOf } from '../segment/diskless-reference.ts'
+import { readInParallel } from './parallel-reads.ts'
+import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
+
+/** The requests to the object store for one merged segment: one for each object. */
+const READS_MAX = 1024
+/** A read of this size adds a quarter of a second to the timeout of the upload, and several run in parallel. */
+const STREAMED_BYTES_MIN = 64 * 1024
+/** In memory until the upload ends. */
+const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024
+
+export interface PrefetchOptions extends WithProbes {
+  readonly read: ReadObject
+  /** Whether `read` needs no request for this part of an object. */
+  readonly isCached: (place: BatchPlace) => boolean
+  readonly clusterId: string
+}
+
+export interface Prefetched {
+  /** The first of the given batches, at least one. */
+  readonly batches: readonly Buffer[]
+  /** The batches that were read, by their references. */
+  readonly loaded: ReadonlyMap<Buffer, Buffer>
+}
+
+/** References from the index `from` up to `to`, whose batches are adjacent in one object. */
+interface Run extends BatchPlace {
+  readonly from: number
+  to: number
+  size: number
+}
+
+/** Rejects with ObjectSourceError if the first batch cannot be read, as the upload would. */
+export async function prefetch(batches: readonly Buffer[], options: PrefetchOptions): Promise<Prefetched> {
+  const { read, clusterId } = options
+  const { small, count } = plan(batches, options)
+  const loaded = new Map<Buffer, Buffer>()
+  const failure = await readInParallel(small, async ({ from, to, size }) => {
+    const references = batches.slice(from, to)
+    const content = Buffer.allocUnsafeSlow(size)
+    await new ReferencedBatches(references, { objects: { read }, clusterId, isChecked: true }).read(content, 0)
+    for (const [at, batch] of [...batchesIn(content)].entries()) loaded.set(references[at]!, batch)
+  })
+  const readable = failure === null ? count : small[failure.succeeded]!.from
+  if (failure !== null && readable === 0) {
+    const cause = failure.error as Error
+    throw new ObjectSourceError(`Cannot read the records that are to be merged: ${cause.message}`, { cause })
+  }
+  return { batches: batches.slice(0, readable), loaded }
+}
+
+/** The number of batches within the limits, and their runs that are read before the upload. */
+function plan(batches: readonly Buffer[], { isCached, probes }: PrefetchOptions): { small: Run[]; count: number } {
+  const readsMax = probes?.knob('diskless.merge-reads-max') ?? READS_MAX
+  const small: Run[] = []
+  let [reads, bytes] = [0, 0]
+  for (const run of runsOf(batches)) {
+    if (isCached(run)) continue
+    const isSmall = run.size < STREAMED_BYTES_MIN
+    if (isSmall) bytes += run.size
+    if (++reads > readsMax || bytes > PREFETCHED_BYTES_MAX) return { small, count: run.from }
+    if (isSmall) small.push(run)
+  }
+  return { small, count: batches.length }
+}
+
+function* runsOf(batches: readonly Buffer[]): Generator<Run> {
+  let run: Run | null = null
+  for (const [index, batch] of batches.entries()) {
+    const place = isReference(batch, 0) ? placeOf(batch, 0) : null
+    if (run !== null && place !== null && followsInObject(run, place)) {
+      run.to++
+      run.size += place.size
+      continue
+    }
+    if (run !== null) yield run
+    run = place === null ? null : { ...place, from: index, to: index + 1 }
+  }
+  if (run !== null) yield run
+}

@@ -1,0 +1,85 @@
+/** Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have made are ignored. */
+import type { Uuid } from '@ottla/protocol'
+import type { TimedStore } from '../remote/timed-store.ts'
+import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
+import { type ObjectName, objectPrefix, parseObjectKey, writerPrefix } from '../segment/diskless-reference.ts'
+
+export interface ObjectListingOptions {
+  readonly store: Pick<TimedStore, 'list'>
+  readonly clusterId: () => string
+}
+
+/** The objects of one writer at the time of a listing. */
+export interface FoundWriter {
+  readonly id: Uuid
+  /** All of them have a lower number. */
+  readonly belowNumber: number
+  readonly objects: number
+  readonly bytes: number
+}
+
+/** All methods reject with ObjectStoreError. */
+export class ObjectListing {
+  readonly #options: ObjectListingOptions
+
+  constructor(options: ObjectListingOptions) {
+    this.#options = options
+  }
+
+  /** The brokers that have objects. Takes one request for each. */
+  async brokerIds(): Promise<number[]> {
+    const { store, clusterId } = this.#options
+    const folders = await Array.fromAsync(foldersIn(store, objectPrefix(clusterId())))
+    return folders.filter((name) => /^(0|[1-9]\d{0,9})$/.test(name)).map(Number)
+  }
+
+  /** The caller's own objects are skipped, not counted: they are most of the objects. */
+  async writersOf(
+    brokerId: number,
+    { isOwn }: { readonly isOwn: (writer: Uuid) => boolean },
+  ): Promise<{ readonly others: readonly FoundWriter[]; readonly hasOwn: boolean }> {
+    const { store, clusterId } = this.#options
+    const prefix = objectPrefix(clusterId(), brokerId)
+    const others = new Map<Uuid, FoundWriter>()
+    let hasOwn = false
+    for (let after = prefix; ; ) {
+      const page = await store.list(prefix, { after })
+      if (page.length === 0) return { others: [...others.values()], hasOwn }
+      for (const { key, size } of page) {
+        const name = parseObjectKey(clusterId(), key)
+        after = key
+        if (name === null) continue
+        if (isOwn(name.writer)) {
+          hasOwn = true
+          after = afterFolder(writerPrefix(clusterId(), name))
+          continue
+        }
+        const { objects = 0, bytes = 0 } = others.get(name.writer) ?? {}
+        // The keys of a writer are in the order of their numbers.
+        others.set(name.writer, {
+          id: name.writer,
+          belowNumber: name.number + 1,
+          objects: objects + 1,
+          bytes: bytes + size,
+        })
+      }
+    }
+  }
+
+  /** The keys of the writer's objects with a lower number than `end`, page by page. */
+  async *keysBelow(end: ObjectName): AsyncGenerator<readonly string[]> {
+    const { store, clusterId } = this.#options
+    const prefix = writerPrefix(clusterId(), end)
+    for (let after = prefix, isLast = end.number === 0; !isLast; ) {
+      const page = await store.list(prefix, { after })
+      const numbered = page.flatMap(({ key }) => {
+        const name = parseObjectKey(clusterId(), key)
+        return name === null ? [] : [{ key, number: name.number }]
+      })
+      const keys = numbered.filter(({ number }) => number < end.number).map(({ key }) => key)
+      if (keys.length > 0) yield keys
+      isLast = page.length === 0 || numbered.some(({ number }) => number >= end.number - 1)
+      after = page.at(-1)?.key ?? after
+    }
+  }
+}

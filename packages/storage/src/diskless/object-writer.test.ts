@@ -1,0 +1,240 @@
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { type Deferred, deferred, seededRandom } from '@ottla/base'
+import { type ObjectSource, ObjectStoreError } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { type BatchPlace, objectKey } from '../segment/diskless-reference.ts'
+import { ObjectWriter, type ObjectWriterOptions } from './object-writer.ts'
+
+const INTERVAL_MS = 250
+
+/** A store whose uploads end when the test says so. */
+function world(options: Partial<ObjectWriterOptions> = {}) {
+  const time = new FakeTime({ isAlone: true })
+  const store = new MemoryObjectStore({ clock: time })
+  const uploads: Deferred<void>[] = []
+  const put = async (key: string, source: ObjectSource): Promise<string> => {
+    const upload = deferred<void>()
+    uploads.push(upload)
+    await upload.promise
+    return await store.put(key, source)
+  }
+  const kept = new Map<string, Buffer>()
+  const writer = new ObjectWriter({
+    store: { put },
+    clock: time,
+    timers: time,
+    clusterId: () => 'cluster',
+    brokerId: 7,
+    writer: 'AAAAAAAAAAAAAAAAAAAAAA',
+    intervalMs: () => INTERVAL_MS,
+    objectBytesMax: () => 1_000,
+    uploadsMax: 2,
+    bytesMax: 10_000,
+    stored: (key, chunks) => void kept.set(key, Buffer.concat(chunks)),
+    ...options,
+  })
+  const answers: string[] = []
+  const places = new Map<string, BatchPlace | Error>()
+  const add = (text: string, partition = 0): boolean => {
+    const answer = (outcome: BatchPlace | Error): void => {
+      answers.push(text)
+      places.set(text, outcome)
+    }
+    return writer.add({ partition: `${partition}`, bytes: Buffer.from(text), answer })
+  }
+  const read = async (text: string): Promise<string> => {
+    const { object, position, size } = places.get(text) as BatchPlace
+    const key = objectKey('cluster', object)
+    const { content } = await store.get(key, { position: 0, bytesMax: 1_000_000 })
+    assert.equal(content.length, object.bytes)
+    assert.deepEqual(kept.get(key), content)
+    return content.subarray(position, position + size).toString()
+  }
+  return { time, store, uploads, writer, answers, places, add, read }
+}
+
+describe('ObjectWriter', () => {
+  test('the batches of an interval go into one object, those of a partition beside each other', async () => {
+    const { time, store, uploads, writer, answers, add, read } = world()
+    for (const [text, partition] of [
+      ['a1', 0],
+      ['b1', 1],
+      ['a2', 0],
+      ['c1', 2],
+      ['b2', 1],
+    ] as const)
+      add(text, partition)
+    await time.run(INTERVAL_MS - 1)
+    assert.equal(uploads.length, 0)
+    await time.run(1)
+    uploads[0]!.resolve()
+    await time.settle()
+    assert.deepEqual(answers, ['a1', 'a2', 'b1', 'b2', 'c1'])
+    for (const text of answers) assert.equal(await read(text), text)
+    const objects = await store.list('')
+    assert.deepEqual(
+      objects.map(({ key }) => key),
+      ['diskless/cluster/7/AAAAAAAAAAAAAAAAAAAAAA/0000000000'],
+    )
+    const { content } = await store.get(objects[0]!.key, { position: 0, bytesMax: 1_000 })
+    assert.equal(content.toString(), 'a1a2b1b2c1')
+    assert.equal(writer.heldBytes, 0)
+    assert.equal(time.pendingTimers, 0)
+  })
+
+  test('a full object does not wait for the interval', async () => {
+    const { time, uploads, add } = world()
+    add('a'.repeat(999))
+    await time.settle()
+    assert.equal(uploads.length, 0)
+    add('b')
+    assert.equal(uploads.length, 1)
+    await time.run(INTERVAL_MS)
+    assert.equal(uploads.length, 1, 'nothing is left for another object')
+  })
+
+  test('a partition gets its answers in order, also when a later object is stored first; others need not wait', async () => {
+    const { time, uploads, writer, answers, add } = world()
+    add('a1', 0)
+    await time.run(INTERVAL_MS)
+    add('a2', 0)
+    add('b1', 1)
+    await time.run(INTERVAL_MS)
+    uploads[1]!.resolve()
+    await time.settle()
+    assert.deepEqual(answers, ['b1'])
+    assert.equal(writer.settledNumber, 0)
+    uploads[0]!.resolve()
+    await time.settle()
+    assert.deepEqual(answers, ['b1', 'a1', 'a2'])
+    assert.equal(writer.settledNumber, 2)
+  })
+
+  test('a failed upload fails its own batches, in order', async () => {
+    const { time, uploads, writer, answers, places, add, read } = world()
+    add('a1')
+    await time.run(INTERVAL_MS)
+    add('a2')
+    await time.run(INTERVAL_MS)
+    uploads[1]!.resolve()
+    const error = new ObjectStoreError('busy', 'unavailable')
+    uploads[0]!.reject(error)
+    await time.settle()
+    assert.deepEqual(answers, ['a1', 'a2'])
+    assert.equal(places.get('a1'), error)
+    const { objects, failedObjects, bytes } = writer.traffic
+    assert.deepEqual([objects.value, failedObjects.value, bytes.value], [1, 1, 2])
+    assert.equal(await read('a2'), 'a2')
+  })
+
+  test('while the store is slow, there are larger objects instead of more', async () => {
+    const { time, store, uploads, answers, add } = world({ uploadsMax: 1 })
+    add('first')
+    await time.run(INTERVAL_MS)
+    for (let index = 1; index < 20; index++) {
+      add(`${index}`)
+      await time.run(INTERVAL_MS / 10)
+    }
+    assert.equal(uploads.length, 1)
+    uploads[0]!.resolve()
+    await time.settle()
+    uploads[1]!.resolve()
+    await time.settle()
+    assert.equal(answers.length, 20)
+    assert.equal((await store.list('')).length, 2)
+  })
+
+  test('an upload that hangs holds up its partition until it is sent again', async () => {
+    const { time, uploads, answers, add } = world()
+    add('a1')
+    await time.run(INTERVAL_MS)
+    add('a2')
+    await time.run(INTERVAL_MS)
+    uploads[1]!.resolve()
+    await time.run(1_000)
+    assert.deepEqual(answers, [])
+    uploads[2]!.resolve()
+    await time.settle()
+    assert.deepEqual(answers, ['a1', 'a2'])
+  })
+
+  test('what is not answered is bounded, but a single batch has room whatever its size', async () => {
+    const { time, uploads, writer, add } = world({ bytesMax: 100 })
+    assert.equal(add('a'.repeat(300)), true)
+    assert.equal(add('b'), false)
+    await time.run(INTERVAL_MS)
+    assert.equal(writer.heldBytes, 300)
+    uploads[0]!.resolve()
+    await time.settle()
+    assert.equal(add('b'), true)
+  })
+
+  test('producers pause while much waits, and go on when it is stored', async () => {
+    const { time, uploads, writer, add } = world({ bytesMax: 100 })
+    add('a'.repeat(99))
+    assert.equal(writer.whenRoom, null)
+    add('b')
+    let isRoom = false
+    writer.whenRoom!.then(() => {
+      isRoom = true
+    })
+    await time.run(INTERVAL_MS)
+    assert.equal(isRoom, false)
+    uploads[0]!.resolve()
+    await time.settle()
+    assert.deepEqual([isRoom, writer.whenRoom], [true, null])
+  })
+
+  test('the end stores what was collected, and waits for all answers', async () => {
+    const { time, uploads, writer, answers, add } = world({ uploadsMax: 1 })
+    add('a1')
+    await time.run(INTERVAL_MS)
+    add('a2')
+    let isOver = false
+    const end = writer[Symbol.asyncDispose]().then(() => {
+      isOver = true
+    })
+    for (const upload of [0, 1]) {
+      await time.settle()
+      assert.equal(isOver, false)
+      uploads[upload]!.resolve()
+    }
+    await time.until(end)
+    assert.deepEqual(answers, ['a1', 'a2'])
+    await world().writer[Symbol.asyncDispose]()
+  })
+
+  test('whatever the store does, each batch has one answer, in order, and stands where that says', async () => {
+    await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
+      const random = seededRandom(seed)
+      const w = world({ uploadsMax: 1 + random.below(4), bytesMax: 3_000 })
+      const added: string[][] = [[], [], []]
+      for (let index = 0; index < 200; index++) {
+        const partition = random.below(3)
+        const text = `${partition} ${index} `.padEnd(random.below(300), '.')
+        if (w.add(text, partition)) added[partition]!.push(text)
+        await w.time.run(random.below(60))
+        const upload = w.uploads[random.below(w.uploads.length + 1)]
+        if (random.below(10) === 0) upload?.reject(new ObjectStoreError('busy', 'unavailable'))
+        else if (random.below(3) > 0) upload?.resolve()
+      }
+      const end = w.writer[Symbol.asyncDispose]()
+      await w.time.untilTrue(() => {
+        for (const upload of w.uploads) upload.resolve()
+        return w.writer.heldBytes === 0
+      })
+      await w.time.until(end)
+      for (const partition of [0, 1, 2]) {
+        assert.deepEqual(
+          w.answers.filter((text) => text.startsWith(`${partition} `)),
+          added[partition],
+        )
+      }
+      for (const [text, place] of w.places) if (!(place instanceof Error)) assert.equal(await w.read(text), text)
+      assert.equal(w.time.pendingTimers, 0)
+    })
+  })
+})

@@ -1,0 +1,247 @@
+/**
+ * Collects batches of many partitions, and stores them together: one object for each interval, or for each `objectBytesMax` if that is
+ * sooner. So the number of requests to the object store does not grow with the number of partitions. An object consists of nothing but
+ * batches; the references in the logs say where each one is.
+ *
+ * Several objects may be on their way. The batches of one partition are answered in the order in which they came, also if a later object is
+ * stored first: their owner appends them in this order. While the store is slow, objects become larger instead of more.
+ */
+import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
+import type { ObjectSource } from '@ottla/base/objects'
+import { SlicedJobs, type Timer } from '@ottla/base/time'
+import type { Uuid } from '@ottla/protocol'
+import { RepeatedRequests, type RepeatedRequestsOptions } from '../remote/hedged-requests.ts'
+import { CHUNK_BYTES } from '../remote/object-chunks.ts'
+import type { TimedStore } from '../remote/timed-store.ts'
+import { type BatchPlace, objectKey, type SharedObject } from '../segment/diskless-reference.ts'
+
+export interface ObjectWriterOptions extends RepeatedRequestsOptions {
+  readonly store: Pick<TimedStore, 'put'>
+  readonly clusterId: () => string
+  readonly brokerId: number
+  /** Random: no other writer has ever had it. */
+  readonly writer: Uuid
+  /** How long a batch waits for others. */
+  readonly intervalMs: () => number
+  readonly objectBytesMax: () => number
+  /** Objects on their way at the same time. */
+  readonly uploadsMax: number
+  /** Of batches that are not answered yet. Producers pause there. At twice as much, batches are refused. */
+  readonly bytesMax: number
+  /** Gets the content of each object that is stored, in chunks of `CHUNK_BYTES`. */
+  readonly stored: (key: string, chunks: readonly Buffer[]) => void
+}
+
+export interface CollectedBatch {
+  /** Equal for the batches of one partition, and for no others. */
+  readonly partition: string
+  /** Copied before `add` returns. */
+  readonly bytes: Buffer
+  /** Called once: with the place, or with the error of the store. Then the object may be there nevertheless. Must not throw. */
+  readonly answer: (outcome: BatchPlace | Error) => void
+}
+
+interface Waiting {
+  /** Empty once the content of the object is made of it. */
+  readonly bytes: Buffer
+  readonly size: number
+  readonly answer: CollectedBatch['answer']
+  outcome: BatchPlace | Error | null
+}
+
+/** The batches of one partition that are not answered yet. */
+interface Queue {
+  readonly partition: string
+  readonly waiting: Waiting[]
+}
+
+/** Batches that go into one object, by partition. */
+type Collection = Map<Queue, Waiting[]>
+
+export class ObjectWriter implements AsyncDisposable {
+  readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
+  readonly #options: ObjectWriterOptions
+  /** A large object has thousands of batches, whose owners have something to do for each. */
+  readonly #jobs: SlicedJobs
+  readonly #uploading: RepeatedRequests
+  readonly #queues = new Map<string, Queue>()
+  #collection: Collection = new Map()
+  #collectedBytes = 0
+  /** Runs while the collection may wait for more. */
+  #timer: Timer | null = null
+  #isDue = false
+  #heldBytes = 0
+  /** Numbers of objects whose batches are not all answered, in their order. */
+  readonly #open = new Set<number>()
+  #uploads = 0
+  #nextNumber = 0
+  #room: Deferred<void> | null = null
+  #isEnding = false
+  readonly #ended = deferred<void>()
+
+  constructor(options: ObjectWriterOptions) {
+    this.#options = options
+    this.#jobs = new SlicedJobs(options)
+    this.#uploading = new RepeatedRequests(options)
+  }
+
+  get id(): Uuid {
+    return this.#options.writer
+  }
+
+  /** Of batches that are not answered yet. */
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
+  /** Resolves when less than `bytesMax` waits; null if that is so now. */
+  get whenRoom(): Promise<void> | null {
+    if (this.#heldBytes < this.#options.bytesMax) return null
+    this.#room ??= deferred()
+    return this.#room.promise
+  }
+
+  /** Every batch of the objects below this number was answered. */
+  get settledNumber(): number {
+    const [first = this.#nextNumber] = this.#open
+    return first
+  }
+
+  /** False if there is no room for the batch, which is not stored then. A single batch always has room. */
+  add({ partition, bytes, answer }: CollectedBatch): boolean {
+    const { bytesMax, objectBytesMax } = this.#options
+    if (this.#isEnding || (this.#heldBytes > 0 && this.#heldBytes + bytes.length > bytesMax * 2)) return false
+    const queue = this.#queueOf(partition)
+    const waiting: Waiting = { bytes: Buffer.from(bytes), size: bytes.length, answer, outcome: null }
+    queue.waiting.push(waiting)
+    const collected = this.#collection.get(queue)
+    if (collected === undefined) this.#collection.set(queue, [waiting])
+    else collected.push(waiting)
+    this.#heldBytes += bytes.length
+    this.#collectedBytes += bytes.length
+    if (this.#collectedBytes >= objectBytesMax()) this.#isDue = true
+    else this.#timer ??= this.#options.timers.after(this.#options.intervalMs(), this.#due)
+    this.#uploadIfDue()
+    return true
+  }
+
+  #queueOf(partition: string): Queue {
+    const known = this.#queues.get(partition)
+    if (known !== undefined) return known
+    const queue = { partition, waiting: [] }
+    this.#queues.set(partition, queue)
+    return queue
+  }
+
+  readonly #due = (): void => {
+    this.#isDue = true
+    this.#uploadIfDue()
+  }
+
+  #uploadIfDue(): void {
+    if (!this.#isDue || this.#uploads >= this.#options.uploadsMax || this.#collection.size === 0) return
+    const collection = this.#collection
+    this.#collection = new Map()
+    this.#collectedBytes = 0
+    this.#isDue = false
+    this.#timer?.cancel()
+    this.#timer = null
+    void this.#upload(collection)
+  }
+
+  async #upload(collection: Collection): Promise<void> {
+    const { clusterId, brokerId, writer, store, stored } = this.#options
+    const batches = [...collection.values()].flat()
+    const chunks = chunksOf(batches)
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
+    const number = this.#nextNumber++
+    const object: SharedObject = { writer, brokerId, number, bytes }
+    const key = objectKey(clusterId(), object)
+    this.#uploads++
+    this.#open.add(number)
+    const put = (signal: AbortSignal): Promise<string> => store.put(key, sourceOf(chunks), { signal, isUrgent: true })
+    const failure = await this.#uploading.run(bytes, put).then(
+      () => null,
+      (error: Error) => error,
+    )
+    if (failure === null) {
+      this.traffic.objects.add()
+      this.traffic.bytes.add(bytes)
+      stored(key, chunks)
+    } else this.traffic.failedObjects.add()
+    let position = 0
+    for (const batch of batches) {
+      const { size } = batch
+      batch.outcome = failure ?? { object, position, size }
+      position += size
+    }
+    this.#uploads--
+    this.#uploadIfDue()
+    await this.#jobs.finish(this.#answers(collection))
+    this.#open.delete(number)
+    this.#endIfDone()
+  }
+
+  /** Answers the first batches of each partition, as far as their outcomes are known. Their owners append them meanwhile. */
+  *#answers(collection: Collection): Generator<void, void> {
+    for (const queue of collection.keys()) {
+      while (queue.waiting[0]?.outcome != null) {
+        const { size, answer, outcome } = queue.waiting.shift()!
+        this.#release(size)
+        answer(outcome!)
+        yield
+      }
+      // Another answer may have emptied it before, and new batches then have a queue of their own.
+      if (queue.waiting.length === 0 && this.#queues.get(queue.partition) === queue)
+        this.#queues.delete(queue.partition)
+    }
+  }
+
+  #release(bytes: number): void {
+    this.#heldBytes -= bytes
+    if (this.#room === null || this.#heldBytes >= this.#options.bytesMax) return
+    this.#room.resolve()
+    this.#room = null
+  }
+
+  #endIfDone(): void {
+    if (this.#isEnding && this.#open.size === 0 && this.#collection.size === 0) this.#ended.resolve()
+  }
+
+  /** Stores what was collected, without waiting for more. Resolves when each batch is answered. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isEnding = true
+    this.#due()
+    this.#endIfDone()
+    await this.#ended.promise
+  }
+}
+
+/** The content of the object, in parts that the cache keeps by themselves. */
+function chunksOf(batches: readonly Waiting[]): Buffer[] {
+  const bytes = batches.reduce((sum, { size }) => sum + size, 0)
+  const chunks: Buffer[] = []
+  for (let at = 0; at < bytes; at += CHUNK_BYTES) chunks.push(Buffer.allocUnsafeSlow(Math.min(CHUNK_BYTES, bytes - at)))
+  let position = 0
+  for (const batch of batches) {
+    for (let done = 0; done < batch.size; ) {
+      const count = batch.bytes.copy(chunks[Math.floor(position / CHUNK_BYTES)]!, position % CHUNK_BYTES, done)
+      done += count
+      position += count
+    }
+    freeBuffer(batch.bytes)
+  }
+  return chunks
+}
+
+function sourceOf(chunks: readonly Buffer[]): ObjectSource {
+  const read = async (into: Uint8Array, position: number): Promise<number> => {
+    let done = 0
+    for (let at = position; done < into.length && at < size; at = position + done) {
+      done += chunks[Math.floor(at / CHUNK_BYTES)]!.copy(into, done, at % CHUNK_BYTES)
+    }
+    return done
+  }
+  const size = chunks.reduce((sum, { length }) => sum + length, 0)
+  return { size, read }
+}

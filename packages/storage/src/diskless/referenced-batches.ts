@@ -1,0 +1,168 @@
+/**
+ * Whole batches of a diskless log as consumers get them, to be read like a file: those that are references come from their objects. They
+ * have the offsets and leader epochs that the log gives them.
+ */
+
+import { assert, firstIndex } from '@ottla/base'
+import type { ObjectSource } from '@ottla/base/objects'
+import { batchBaseOffset, batchSize, checkCrc } from '@ottla/protocol/records'
+import { CorruptLogError } from '../log-errors.ts'
+import type { ObjectChunks } from '../remote/object-chunks.ts'
+import {
+  followsInObject,
+  isReference,
+  objectKey,
+  placeOf,
+  readableBytes,
+  restorePart,
+} from '../segment/diskless-reference.ts'
+import { readInParallel } from './parallel-reads.ts'
+
+/** Reads a part of an object. Rejects with ObjectStoreError. */
+export type ReadObject = ObjectChunks['read']
+
+export interface ReferencedBatchesOptions {
+  readonly objects: { readonly read: ReadObject }
+  readonly clusterId: string
+  /** Whether each batch is checked as a whole, also where only a part of it is read. Consumers check their batches themselves. */
+  readonly isChecked?: boolean
+  /** Batches that need not be read, by their references. */
+  readonly loaded?: ReadonlyMap<Buffer, Buffer>
+}
+
+/** The batches from the index `from` up to `to`, which one read returns. `into` gets their bytes from `position` on. */
+interface Run {
+  readonly from: number
+  readonly to: number
+  readonly into: Buffer
+  readonly position: number
+}
+
+export class ReferencedBatches implements ObjectSource {
+  readonly size: number
+  readonly #batches: readonly Buffer[]
+  /** Where each batch ends. */
+  readonly #ends: Float64Array
+  readonly #objects: { readonly read: ReadObject }
+  readonly #clusterId: string
+  readonly #isChecked: boolean
+  readonly #loaded: ReadonlyMap<Buffer, Buffer> | undefined
+
+  /** `batches`: from the log, each by itself. They must not change while this is read. */
+  constructor(batches: readonly Buffer[], { objects, clusterId, isChecked = false, loaded }: ReferencedBatchesOptions) {
+    this.#batches = batches
+    this.#objects = objects
+    this.#clusterId = clusterId
+    this.#isChecked = isChecked
+    this.#loaded = loaded
+    this.#ends = new Float64Array(batches.length)
+    let end = 0
+    for (const [at, batch] of batches.entries()) {
+      assert(batchSize(batch, 0) === batch.length, 'A batch is whole')
+      end += readableBytes(batch, 0)
+      this.#ends[at] = end
+    }
+    this.size = end
+  }
+
+  /** Rejects with ObjectStoreError and CorruptLogError. */
+  async read(into: Uint8Array, position: number): Promise<number> {
+    const buffer = Buffer.from(into.buffer, into.byteOffset, into.length)
+    const count = await this.#read(buffer, position)
+    if (this.#isChecked) await this.#check(buffer.subarray(0, count), position)
+    return count
+  }
+
+  /**
+   * Fills `into`, which has room for all batches, with the first ones: as many as arrive until `isLate`, but at least one. They may be in
+   * hundreds of objects. Returns their bytes. Rejects as `read`.
+   */
+  async readFirst(into: Buffer, isLate: () => boolean): Promise<number> {
+    assert(into.length === this.size, 'All batches have room')
+    let done = 0
+    for (const run of this.#runsFor(into, 0)) {
+      if (done > 0 && isLate()) break
+      await this.#readRun(run)
+      done += run.into.length
+    }
+    return done
+  }
+
+  async #check(part: Buffer, position: number): Promise<void> {
+    const end = position + part.length
+    for (let index = this.#firstEndingBehind(position); this.#startOf(index) < end; index++) {
+      const start = this.#startOf(index)
+      const isInside = start >= position && this.#ends[index]! <= end
+      const batch = isInside ? part.subarray(start - position) : Buffer.allocUnsafe(this.#ends[index]! - start)
+      if (!isInside) await this.#read(batch, start)
+      if (!checkCrc(batch, 0)) {
+        throw new CorruptLogError(`The records at offset ${batchBaseOffset(batch, 0)} are damaged in their object`)
+      }
+      // What was read before may differ.
+      if (!isInside) batch.copy(part, Math.max(0, start - position), Math.max(0, position - start))
+    }
+  }
+
+  #startOf(index: number): number {
+    return index === 0 ? 0 : this.#ends[index - 1]!
+  }
+
+  async #read(buffer: Buffer, position: number): Promise<number> {
+    const runs = [...this.#runsFor(buffer, position)]
+    const failure = await readInParallel(runs, (run) => this.#readRun(run))
+    if (failure !== null) throw failure.error
+    return runs.reduce((sum, { into }) => sum + into.length, 0)
+  }
+
+  *#runsFor(buffer: Buffer, position: number): Generator<Run> {
+    let done = 0
+    for (let from = this.#firstEndingBehind(position); from < this.#batches.length && done < buffer.length; ) {
+      const to = this.#nextElsewhere(from, position + buffer.length)
+      const end = Math.min(buffer.length, this.#ends[to - 1]! - position)
+      yield { from, to, into: buffer.subarray(done, end), position: position + done }
+      done = end
+      from = to
+    }
+  }
+
+  /** The batch itself, if no object has to be read for it. */
+  #inMemory(index: number): Buffer | undefined {
+    const batch = this.#batches[index]!
+    return isReference(batch, 0) ? this.#loaded?.get(batch) : batch
+  }
+
+  /** The first batch behind this one that does not follow it directly in the same object, or begins at `end`. */
+  #nextElsewhere(index: number, end: number): number {
+    let next = index + 1
+    if (this.#inMemory(index) !== undefined) return next
+    let last = placeOf(this.#batches[index]!, 0)
+    while (next < this.#batches.length && this.#ends[next - 1]! < end && this.#inMemory(next) === undefined) {
+      const place = placeOf(this.#batches[next]!, 0)
+      if (!followsInObject(last, place)) break
+      last = place
+      next++
+    }
+    return next
+  }
+
+  async #readRun({ from, to, into, position }: Run): Promise<void> {
+    const start = this.#startOf(from)
+    const batch = this.#inMemory(from)
+    if (batch !== undefined) {
+      batch.copy(into, 0, position - start)
+      return
+    }
+    const place = placeOf(this.#batches[from]!, 0)
+    const object = { key: objectKey(this.#clusterId, place.object), bytes: place.object.bytes }
+    await this.#objects.read(object, into, place.position + position - start)
+    for (let index = from; index < to; index++) {
+      const begin = Math.max(this.#startOf(index), position)
+      const part = into.subarray(begin - position, this.#ends[index]! - position)
+      restorePart(part, begin - this.#startOf(index), this.#batches[index]!)
+    }
+  }
+
+  #firstEndingBehind(position: number): number {
+    return firstIndex((index) => this.#ends[index]! > position, { to: this.#ends.length })
+  }
+}

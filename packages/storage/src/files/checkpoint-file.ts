@@ -1,0 +1,263 @@
+/**
+ * Owns the text checkpoints: the format that all of them share, and the seven checkpoints of a log directory, which keep
+ * one offset for each partition.
+ *
+ * | line   | content                                                                        |
+ * | ------ | ------------------------------------------------------------------------------ |
+ * | 1      | version, `0`                                                                   |
+ * | 2      | how many entries follow                                                        |
+ * | 3 …    | one entry, its fields separated by a space: here `topic partition offset`      |
+ *
+ * Every line ends with a newline. Crash rule: a checkpoint is replaced as a whole, so it holds the old or the new
+ * entries. Reading a file in another format throws a CheckpointError, because Ottla did not write it. If one of the
+ * seven offset checkpoints is damaged, it counts as empty and the broker logs it. The logs are then recovered from their
+ * beginning, and start at their first segment.
+ */
+import { assert } from '@ottla/base'
+import type { Disk, SyncQueue } from '@ottla/base/disk'
+
+const VERSION = '0'
+
+/** All records below this offset are durable: recovery checks only the records from there on. */
+export const RECOVERY_POINT_NAME = 'recovery-point-offset-checkpoint'
+/** The start offset of each log. */
+export const LOG_START_NAME = 'log-start-offset-checkpoint'
+/** A recent high watermark. */
+export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
+
+/** The log is compacted below this offset. */
+export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
+/** Below this offset deletions may be missing in the log. Ottla's own; Kafka and older versions of Ottla ignore the file. */
+export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
+/** The log has no record that a tombstone below this offset deletes, unless it has the tombstone. Ottla's own, too. */
+const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
+
+/**
+ * Where the partition begins if only an object store has its oldest records. The log begins later then. A broker with an object store also
+ * keeps it for topics that are not tiered yet. Ottla's own; Kafka and older versions of Ottla ignore the file.
+ */
+export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
+
+export class CheckpointError extends Error {
+  override readonly name = 'CheckpointError'
+}
+
+export function formatCheckpoint(lines: readonly string[]): string {
+  return `${[VERSION, lines.length, ...lines].join('\n')}\n`
+}
+
+/** The fields of each entry. `path` is for the message of a CheckpointError. */
+export function parseCheckpoint(text: string, path: string): string[][] {
+  const [version, count, ...lines] = text.split('\n')
+  if (version !== VERSION) throw new CheckpointError(`Cannot read "${path}": its version is "${version}", not 0`)
+  const entries = lines.filter((line) => line !== '').map((line) => line.split(/\s+/))
+  if (Number(count) !== entries.length) {
+    throw new CheckpointError(`Cannot read "${path}": ${entries.length} entries where it promises "${count}"`)
+  }
+  return entries
+}
+
+export interface PartitionName {
+  readonly topic: string
+  readonly partition: number
+}
+
+export interface PartitionOffset {
+  readonly topic: string
+  readonly partition: string
+  readonly offset: number
+}
+
+/** The entries of an offset checkpoint. Throws CheckpointError. */
+export function parseOffsets(bytes: Buffer, path: string): PartitionOffset[] {
+  return parseCheckpoint(bytes.toString(), path).map(([topic, partition, offset, ...rest]) => {
+    const value = Number(offset)
+    if (offset === undefined || rest.length > 0 || !Number.isSafeInteger(value) || value < 0) {
+      throw new CheckpointError(`Cannot read "${path}": "${topic} ${partition} ${offset}" is not a partition's offset`)
+    }
+    return { topic: topic!, partition: partition!, offset: value }
+  })
+}
+
+export interface CheckpointPorts {
+  readonly disk: Disk
+  readonly syncs: SyncQueue
+}
+
+/** One offset for each partition, in memory until `flush` makes it durable. */
+export class OffsetCheckpoint {
+  readonly #syncs: SyncQueue
+  readonly #path: string
+  readonly #offsets = new Map<string, number>()
+  /** Whether an entry has changed since the last write of the file began, or that write has failed. */
+  #isDirty = false
+  /** The last write that has begun. */
+  #written: Promise<void> = Promise.resolve()
+  /** The write that begins when the last one has ended. */
+  #next: Promise<void> | null = null
+  /** Why the file could not be read; null if it could. */
+  #damage: CheckpointError | null = null
+
+  private constructor(syncs: SyncQueue, path: string) {
+    this.#syncs = syncs
+    this.#path = path
+  }
+
+  /** Reads the checkpoint `name` of a log directory; a missing one is empty. */
+  static load({ disk, syncs }: CheckpointPorts, logDirectory: string, name: string): OffsetCheckpoint {
+    const path = `${logDirectory}/${name}`
+    const checkpoint = new OffsetCheckpoint(syncs, path)
+    if (!disk.exists(path)) return checkpoint
+    try {
+      for (const { topic, partition, offset } of parseOffsets(disk.readFile(path), path)) {
+        checkpoint.#offsets.set(`${topic} ${partition}`, offset)
+      }
+    } catch (error) {
+      if (!(error instanceof CheckpointError)) throw error
+      checkpoint.#offsets.clear()
+      checkpoint.#damage = error
+      checkpoint.#isDirty = true
+    }
+    return checkpoint
+  }
+
+  get damage(): CheckpointError | null {
+    return this.#damage
+  }
+
+  /** The offset of a partition, or undefined when none is kept. */
+  get(topic: string, partition: number): number | undefined {
+    return this.#offsets.get(`${topic} ${partition}`)
+  }
+
+  /** Durable with the next flush. */
+  set(topic: string, partition: number, offset: number): void {
+    assert(Number.isSafeInteger(offset) && offset >= 0, 'A checkpoint holds whole offsets')
+    if (this.get(topic, partition) === offset) return
+    this.#offsets.set(`${topic} ${partition}`, offset)
+    this.#isDirty = true
+  }
+
+  remove(topic: string, partition: number): void {
+    if (this.#offsets.delete(`${topic} ${partition}`)) this.#isDirty = true
+  }
+
+  /**
+   * Resolves when all entries are durable as they are now. The file is written once for all callers of a turn, and once more for
+   * all that call during that write. Rejects with DiskError: then the file has the old or the new entries.
+   */
+  flush(): Promise<void> {
+    if (!this.#isDirty) return this.#written
+    this.#next ??= this.#written
+      .catch(() => {})
+      .then(() => {
+        this.#written = this.#write()
+        this.#next = null
+        return this.#written
+      })
+    return this.#next
+  }
+
+  async #write(): Promise<void> {
+    this.#isDirty = false
+    const lines = Array.from(this.#offsets, ([key, offset]) => `${key} ${offset}`)
+    try {
+      await this.#syncs.replaceFile(this.#path, Buffer.from(formatCheckpoint(lines)))
+    } catch (error) {
+      this.#isDirty = true
+      throw error
+    }
+  }
+}
+
+/**
+ * The seven checkpoints of one log directory.
+ *
+ * Two rules hold for each log:
+ * 1. Before it is truncated, the recovery point is durable at or below its new end, because the records that are appended
+ *    there next are not durable. The others are lowered too: otherwise the new records would count as compacted or committed, or lie
+ *    below the start of the log. `lower` does this when the log asks for it.
+ * 2. Before `advanceLogStartOffset`, the new start is durable, because after a crash any of the removed segments may be
+ *    back. The owner of the log calls `raiseStarts` for that.
+ */
+export class LogDirectoryCheckpoints {
+  readonly recoveryPoints: OffsetCheckpoint
+  readonly logStarts: OffsetCheckpoint
+  readonly highWatermarks: OffsetCheckpoint
+  readonly cleanerOffsets: OffsetCheckpoint
+  readonly removedDeletions: OffsetCheckpoint
+  readonly cleanOffsets: OffsetCheckpoint
+  readonly remoteStarts: OffsetCheckpoint
+
+  constructor(ports: CheckpointPorts, logDirectory: string) {
+    this.recoveryPoints = OffsetCheckpoint.load(ports, logDirectory, RECOVERY_POINT_NAME)
+    this.logStarts = OffsetCheckpoint.load(ports, logDirectory, LOG_START_NAME)
+    this.highWatermarks = OffsetCheckpoint.load(ports, logDirectory, HIGH_WATERMARK_NAME)
+    this.cleanerOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEANER_OFFSET_NAME)
+    this.removedDeletions = OffsetCheckpoint.load(ports, logDirectory, REMOVED_DELETIONS_NAME)
+    this.cleanOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEAN_OFFSET_NAME)
+    this.remoteStarts = OffsetCheckpoint.load(ports, logDirectory, REMOTE_START_NAME)
+  }
+
+  /** Why some of the checkpoints could not be read. The next flush replaces them. */
+  get damages(): CheckpointError[] {
+    return this.#all().flatMap(({ damage }) => (damage === null ? [] : [damage]))
+  }
+
+  remove(topic: string, partition: number): void {
+    for (const checkpoint of this.#all()) checkpoint.remove(topic, partition)
+  }
+
+  /**
+   * Lowers what the checkpoints say of a partition's log to `offset`, where it is higher. Resolves when that is durable. Rejects with
+   * DiskError.
+   */
+  async lower({ topic, partition }: PartitionName, offset: number): Promise<void> {
+    // Records in the object store that were deleted stay so, although the log begins anew.
+    for (const checkpoint of this.#all().filter((one) => one !== this.remoteStarts)) {
+      if ((checkpoint.get(topic, partition) ?? 0) > offset) checkpoint.set(topic, partition, offset)
+    }
+    // Also those that are low enough in memory: the disk may have refused that before.
+    await this.flush()
+  }
+
+  /**
+   * Raises the starts of logs, where they are lower. Resolves when that is durable. Rejects with DiskError: then a start after a
+   * crash may find the old or the new ones.
+   */
+  async raiseStarts(
+    starts: Iterable<PartitionName & { readonly offset: number; readonly hasRemoteStart: boolean }>,
+  ): Promise<void> {
+    for (const { topic, partition, offset, hasRemoteStart } of starts) {
+      this.noteStart({ topic, partition }, offset)
+      if (hasRemoteStart) this.noteRemoteStart({ topic, partition }, offset)
+    }
+    await this.remoteStarts.flush()
+    await this.logStarts.flush()
+  }
+
+  /** Never lowers a start: a higher one may be on its way to the disk, and the log moves there when it is durable. */
+  noteStart({ topic, partition }: PartitionName, offset: number): void {
+    this.logStarts.set(topic, partition, Math.max(this.logStarts.get(topic, partition) ?? 0, offset))
+  }
+
+  /** As `noteStart`, for the records in the object store. */
+  noteRemoteStart({ topic, partition }: PartitionName, offset: number): void {
+    this.remoteStarts.set(topic, partition, Math.max(this.remoteStarts.get(topic, partition) ?? 0, offset))
+  }
+
+  /** As `OffsetCheckpoint.flush`, for all of them. */
+  async flush(): Promise<void> {
+    // Before the high watermarks: a log without one on disk counts as a copy that may lack any deletion (log-opener.ts).
+    await this.removedDeletions.flush()
+    const outcomes = await Promise.allSettled(this.#all().map((checkpoint) => checkpoint.flush()))
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  #all(): OffsetCheckpoint[] {
+    return [
+      ...[this.recoveryPoints, this.logStarts, this.highWatermarks],
+      ...[this.cleanerOffsets, this.removedDeletions, this.cleanOffsets, this.remoteStarts],
+    ]
+  }
+}

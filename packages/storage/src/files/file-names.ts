@@ -1,0 +1,52 @@
+/** Owns the names of the files in a partition's directory: the base offset in 20 digits and a suffix. */
+import type { Disk } from '@ottla/base/disk'
+
+export const LOG_SUFFIX = '.log'
+export const OFFSET_INDEX_SUFFIX = '.index'
+export const TIME_INDEX_SUFFIX = '.timeindex'
+export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
+export const SNAPSHOT_SUFFIX = '.snapshot'
+/** Added to the name of a file that is about to be removed. It does not belong to the log any more. */
+export const DELETED_SUFFIX = '.deleted'
+/** Added to the names of files that a compaction is writing. After a crash they are removed. */
+export const CLEANED_SUFFIX = '.cleaned'
+/** Added to the names of files that a finished compaction is about to put in place of the old segments. */
+export const SWAP_SUFFIX = '.swap'
+/** An empty file: from its offset on the log may not be durable, even after a sync. See failed-sync-file.ts. */
+export const FAILED_SYNC_SUFFIX = '.unsure'
+/** Added to the name of a file that is kept for an operator. No broker reads it again. */
+export const DAMAGED_SUFFIX = '.damaged'
+/** An empty file: a journal replay has found that the log lacks durable records. It stays until the controller knows. */
+export const RECORDS_LOST_NAME = 'records.lost'
+
+/** Only log directories have this file, so it distinguishes them from the directories of partitions. */
+export const META_PROPERTIES_NAME = 'meta.properties'
+/** How the names of a journal's files begin. They are in a log directory. */
+export const JOURNAL_PREFIX = '.ottla_journal_'
+
+const OFFSET_DIGITS = 20
+const NAME = /^(\d{20})(\.[a-z]+)$/
+
+export function fileName(offset: number, suffix: string): string {
+  return String(offset).padStart(OFFSET_DIGITS, '0') + suffix
+}
+
+/** The offset in a name with this suffix, or null for any other name. */
+export function offsetInName(name: string, suffix: string): number | null {
+  const match = NAME.exec(name)
+  return match !== null && match[2] === suffix ? Number(match[1]) : null
+}
+
+/** The base offsets of the segments that have a file with this suffix among the names, ascending. */
+export function segmentOffsetsIn(names: readonly string[], suffix = LOG_SUFFIX): number[] {
+  const offsets = names.map((name) => offsetInName(name, suffix))
+  return offsets.filter((offset) => offset !== null).sort((left, right) => left - right)
+}
+
+/** The names of the files in the directory, without those of directories. */
+export function fileNamesIn(disk: Disk, directory: string): string[] {
+  return disk
+    .list(directory)
+    .filter((entry) => !entry.isDirectory)
+    .map((entry) => entry.name)
+}

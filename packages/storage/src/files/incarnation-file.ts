@@ -1,0 +1,36 @@
+/**
+ * Owns the empty file `<id>.incarnation` in a partition's directory. The id is random, and identifies the log for as long as it is only
+ * appended to. A journal entry is replayed only into a directory that has the file of its id.
+ *
+ * Crash rule: the file is durable before the first entry with its id. It is removed only when the segments have all those entries
+ * durably, and its removal is durable before the log is truncated or compacted. So no replay brings back a removed batch, or writes into
+ * another log of the same name.
+ */
+import type { Random } from '@ottla/base'
+import { crc32c } from '@ottla/protocol/records'
+
+const SUFFIX = '.incarnation'
+const ID_BYTES = 8
+
+/** The id begins with a checksum of the path of the log directory, whose journal gets the entries. */
+export function newIncarnation(random: Random, logDirectory: string): string {
+  return `${originOf(logDirectory)}${random.bytes(ID_BYTES).toString('hex')}`
+}
+
+/** False if the log was moved here. */
+export function isIncarnationOf(id: string, logDirectory: string): boolean {
+  return id.startsWith(originOf(logDirectory))
+}
+
+function originOf(logDirectory: string): string {
+  return `${crc32c(Buffer.from(logDirectory)).toString(36)}-`
+}
+
+export function incarnationPath(directory: string, id: string): string {
+  return `${directory}/${id}${SUFFIX}`
+}
+
+/** The ids among the file names of a partition. There are two while one replaces the other. */
+export function incarnationsIn(names: readonly string[]): string[] {
+  return names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length))
+}

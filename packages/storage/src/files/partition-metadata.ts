@@ -1,0 +1,45 @@
+/**
+ * Owns `partition.metadata`: the id of the topic to which a partition's directory belongs. So a new topic with the name
+ * of a deleted one does not get its records.
+ *
+ * Text: `version: 0`, newline, `topic_id: ` and the id of the topic in 22 characters of base64url, no newline at the
+ * end. Crash rule: the file is durable before the first record. If it is empty or all zeros, the machine crashed while
+ * it was written, and the directory has no acknowledged records. The file is replaced as a whole.
+ */
+import type { Disk } from '@ottla/base/disk'
+
+export const PARTITION_METADATA_NAME = 'partition.metadata'
+
+const FORM = /^version: 0\ntopic_id: ([A-Za-z0-9_-]{22})\n?$/
+
+export class PartitionMetadataError extends Error {
+  override readonly name = 'PartitionMetadataError'
+}
+
+/**
+ * The topic's id, or null when the file is missing or was never finished. Throws PartitionMetadataError when it says
+ * something else.
+ */
+export function readPartitionMetadata(disk: Disk, directory: string): string | null {
+  const path = `${directory}/${PARTITION_METADATA_NAME}`
+  if (!disk.exists(path)) return null
+  const bytes = disk.readFile(path)
+  if (bytes.every((byte) => byte === 0)) return null
+  const match = FORM.exec(bytes.toString())
+  if (match === null) throw new PartitionMetadataError(`Cannot read "${path}": it is not version 0 with a topic id`)
+  return match[1]!
+}
+
+/** For a new log, which makes the file durable together with its first record. */
+export function beginPartitionMetadata(disk: Disk, directory: string, topicId: string): void {
+  const file = disk.open(`${directory}/${PARTITION_METADATA_NAME}`, { create: true })
+  try {
+    file.write(contentOf(topicId), 0)
+  } finally {
+    file.close()
+  }
+}
+
+function contentOf(topicId: string): Buffer {
+  return Buffer.from(`version: 0\ntopic_id: ${topicId}`)
+}

@@ -1,0 +1,41 @@
+/**
+ * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between
+ * two of its ticks. There is one timer for all logs of a broker.
+ */
+import { PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
+import type { OpenSegments } from './segment/open-segments.ts'
+import type { TailBudget } from './tail/tail-budget.ts'
+
+/** A log is unloaded after it was idle for this long, or up to twice as long. */
+export const IDLE_MS = 30_000
+/** Unloading closes a file and may write two. Thousands of logs in one turn would block the event loop for a second. */
+const UNLOADED_PER_TURN_MAX = 20
+
+export interface IdleLogUnloaderOptions {
+  readonly timers: Timers
+  readonly openSegments: OpenSegments
+  readonly tail: TailBudget
+}
+
+export class IdleLogUnloader implements Disposable {
+  readonly #options: IdleLogUnloaderOptions
+  readonly #unloads: PerTurnQueue
+  #timer: Timer
+
+  constructor(options: IdleLogUnloaderOptions) {
+    this.#options = options
+    this.#unloads = new PerTurnQueue({ perTurnMax: UNLOADED_PER_TURN_MAX, timers: options.timers })
+    this.#timer = options.timers.after(IDLE_MS, this.#tick)
+  }
+
+  readonly #tick = (): void => {
+    const { timers, openSegments, tail } = this.#options
+    openSegments.unloadIdle((act) => this.#unloads.add(act))
+    tail.giveBackIdle()
+    this.#timer = timers.after(IDLE_MS, this.#tick)
+  };
+
+  [Symbol.dispose](): void {
+    this.#timer.cancel()
+  }
+}

@@ -1,0 +1,91 @@
+/** The log of one replica, with its files, retention and compaction. */
+export { type CompactionOutcome, compactLog } from './compaction/compact-log.ts'
+export type { CompactionLimits } from './compaction/compaction-job.ts'
+export { LogDirectoryCheckpoints, OffsetCheckpoint } from './files/checkpoint-file.ts'
+export { DelayedRemovals } from './files/delayed-removals.ts'
+export {
+  DAMAGED_SUFFIX,
+  DELETED_SUFFIX,
+  fileName,
+  fileNamesIn,
+  JOURNAL_PREFIX,
+  LOG_SUFFIX,
+  META_PROPERTIES_NAME,
+  OFFSET_INDEX_SUFFIX,
+  offsetInName,
+  RECORDS_LOST_NAME,
+  SNAPSHOT_SUFFIX,
+  TIME_INDEX_SUFFIX,
+} from './files/file-names.ts'
+export type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
+export {
+  beginPartitionMetadata,
+  PARTITION_METADATA_NAME,
+  PartitionMetadataError,
+  readPartitionMetadata,
+} from './files/partition-metadata.ts'
+export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
+export { journalFilesIn } from './journal/journal-files.ts'
+export {
+  type CompactionSources,
+  Log,
+  type LogOptions,
+  type ReadLease,
+  type ReadRequest,
+  type TimestampOffset,
+} from './log.ts'
+export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
+export type { LogHistory } from './log-truncation.ts'
+export {
+  type DescribedProducer,
+  isSnapshot,
+  ProducerStates,
+  type SequenceCheck,
+  storedProducers,
+} from './producers/producer-state.ts'
+export { EMPTY_LEASE, forClients, LATE_LEASE, SKIPPED_LEASE, type WhenFull } from './read-lease.ts'
+export {
+  LOG_SUMMARIES_NAME,
+  type RememberedLog,
+  readLogSummaries,
+  writeLogSummaries,
+} from './recovery/log-summaries-file.ts'
+export { isSameStamp, type LogSummary, stampOf } from './recovery/log-summary.ts'
+export { lostSegmentIn } from './recovery/missing-segments.ts'
+export {
+  type Deletion,
+  datedByClosing,
+  decideRetention,
+  keptByFutureMs,
+  RETENTION_REASONS,
+  type RetainedSegment,
+  type RetentionReason,
+  type RetentionRules,
+} from './retention.ts'
+export { scanBatches } from './segment/batch-scan.ts'
+export {
+  type BatchPlace,
+  DELETED_PREFIX,
+  formatReference,
+  isReference,
+  objectKey,
+  objectPrefix,
+  parseObjectKey,
+  placeOf,
+  readableBytes,
+  restorePart,
+  writerPrefix,
+} from './segment/diskless-reference.ts'
+export { OFFSET_ENTRY_BYTES, OffsetIndex } from './segment/offset-index.ts'
+export { LARGE_BLOCK_BYTES, OPEN_SEGMENTS_MAX, OpenSegments, SMALL_BLOCK_BYTES } from './segment/open-segments.ts'
+export type { Segment } from './segment/segment.ts'
+export { BlockLease, readSegment } from './segment/segment-read.ts'
+export { TIME_ENTRY_BYTES, TimeIndex } from './segment/time-index.ts'
+export { findTimestamp, type LoadRecords, largestTimestampIn } from './segment/timestamp-lookup.ts'
+export {
+  type AbortedTransaction,
+  parseAbortedTransactions,
+  TRANSACTION_ENTRY_BYTES,
+} from './segment/transaction-index.ts'
+export { DEFAULT_LOG_SETTINGS, type LogSettings } from './settings.ts'
+export { TailBudget } from './tail/tail-budget.ts'

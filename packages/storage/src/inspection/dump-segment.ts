@@ -1,0 +1,164 @@
+/**
+ * Reads the batches of a segment for `ottla log dump`, and continues behind damage. In memory are one page of batches,
+ * or one larger batch, and the decompressed records of one batch.
+ */
+import type { DiskFile } from '@ottla/base/disk'
+import {
+  batchAttributes,
+  batchLastOffset,
+  batchLastSequence,
+  batchSize,
+  checkCrc,
+  codecOf,
+  compressionOf,
+  hasDeleteHorizon,
+  isControl,
+  isLogAppendTime,
+  isTransactional,
+  type LogRecord,
+  readBatchHeader,
+  readControlRecord,
+  recordsOf,
+} from '@ottla/protocol/records'
+import { scanBatches } from '../segment/batch-scan.ts'
+import { findBatch } from '../segment/batch-search.ts'
+import { describeReference } from '../segment/diskless-reference.ts'
+import type { DumpedFields, DumpedLine, DumpOptions } from './dumped-line.ts'
+
+/** A page ends with the batch that reaches this size. */
+const PAGE_BYTES = 1024 * 1024
+
+interface PlacedBatch {
+  readonly kind: 'placed'
+  readonly position: number
+  readonly bytes: Buffer
+}
+
+type Problem = Extract<DumpedLine, { kind: 'problem' }>
+
+/** `baseOffset` is that of the segment. It helps to find the next batch behind damage. */
+export async function* dumpSegment(
+  file: DiskFile,
+  baseOffset: number,
+  { records, offset }: Pick<DumpOptions, 'records' | 'offset'>,
+): AsyncGenerator<DumpedLine> {
+  for await (const part of partsOf(file, baseOffset, offset)) {
+    if (part.kind === 'problem') yield part
+    else yield* batchLines(part, { records, offset })
+  }
+}
+
+export function* batchLines(
+  batch: Omit<PlacedBatch, 'kind'>,
+  { records, offset }: Pick<DumpOptions, 'records' | 'offset'>,
+): Generator<DumpedLine> {
+  const { bytes, position } = batch
+  const isValid = checkCrc(bytes, 0)
+  yield { kind: 'batch', fields: batchFields(bytes, position, isValid) }
+  if (!isValid) yield { kind: 'problem', position, problem: 'the checksum of the batch is wrong' }
+  if (records && describeReference(bytes, 0) === null) yield* recordLines({ ...batch, kind: 'placed' }, offset)
+}
+
+/** The batches, and a problem for the bytes between them that are no batch. */
+async function* partsOf(file: DiskFile, baseOffset: number, fromOffset: number): AsyncGenerator<PlacedBatch | Problem> {
+  const end = file.size()
+  for (let position = 0; position < end; ) {
+    const page = new Page(fromOffset)
+    const range = { from: position, to: end, depth: 'whole' } as const
+    position = await scanBatches(file, range, (buffer, at, here) => page.take(buffer, at, here))
+    yield* page.batches
+    if (page.isFull || position >= end) continue
+    const next = await findBatch(file, { from: position + 1, to: end }, baseOffset)
+    yield { kind: 'problem', position, problem: holeText((next ?? end) - position, next) }
+    position = next ?? end
+  }
+}
+
+class Page {
+  readonly batches: PlacedBatch[] = []
+  readonly #fromOffset: number
+  #bytes = 0
+  isFull = false
+
+  constructor(fromOffset: number) {
+    this.#fromOffset = fromOffset
+  }
+
+  /**
+   * Adds a copy of the batch, because the buffer is used again. Returns false, and adds nothing, if the page is full.
+   */
+  take(buffer: Buffer, at: number, position: number): boolean {
+    this.isFull = this.#bytes >= PAGE_BYTES
+    if (this.isFull) return false
+    if (batchLastOffset(buffer, at) < this.#fromOffset) return true
+    const bytes = Buffer.from(buffer.subarray(at, at + batchSize(buffer, at)))
+    this.batches.push({ kind: 'placed', position, bytes })
+    this.#bytes += bytes.length
+    return true
+  }
+}
+
+function holeText(bytes: number, next: number | null): string {
+  return `${bytes} bytes are no whole batch${next === null ? '' : `; the next begins at ${next}`}`
+}
+
+function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedFields {
+  const header = readBatchHeader(bytes, 0)
+  const { attributes } = header
+  const place = describeReference(bytes, 0)
+  const horizon = hasDeleteHorizon(attributes) ? { deleteHorizonMs: header.baseTimestampMs } : {}
+  return {
+    baseOffset: header.baseOffset,
+    lastOffset: header.lastOffset,
+    count: header.recordCount,
+    baseSequence: header.baseSequence,
+    lastSequence: batchLastSequence(bytes, 0),
+    producerId: header.producerId,
+    producerEpoch: header.producerEpoch,
+    partitionLeaderEpoch: header.leaderEpoch,
+    isTransactional: isTransactional(attributes),
+    isControl: isControl(attributes),
+    ...horizon,
+    position,
+    [timestampName(attributes)]: header.maxTimestampMs,
+    size: header.sizeBytes,
+    magic: header.magic,
+    compresscodec: codecOf(compressionOf(attributes)) ?? `unknown (${compressionOf(attributes)})`,
+    crc: header.crc,
+    isvalid,
+    // Of a diskless topic, whose records are in the object store.
+    ...(place === null ? {} : { records: place }),
+  }
+}
+
+function timestampName(attributes: number): string {
+  return isLogAppendTime(attributes) ? 'LogAppendTime' : 'CreateTime'
+}
+
+/** Ends with a problem at the first record that cannot be read. */
+function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Generator<DumpedLine> {
+  const attributes = batchAttributes(bytes, 0)
+  try {
+    if (isControl(attributes)) return yield { kind: 'record', fields: controlFields(bytes) }
+    const timeName = timestampName(attributes)
+    for (const record of recordsOf(bytes)) {
+      if (record.offset >= fromOffset) yield { kind: 'record', fields: recordFields(record, timeName) }
+    }
+  } catch (error) {
+    // Damaged bytes can cause any error in the decoders. The next batch is not affected.
+    const text = `the records of the batch cannot be read: ${error instanceof Error ? error.message : String(error)}`
+    yield { kind: 'problem', position, problem: text }
+  }
+}
+
+function controlFields(bytes: Buffer): DumpedFields {
+  const control = readControlRecord(bytes)
+  if (control.kind === 'other') return { offset: control.offset, controlType: control.type, payload: control.value }
+  const { offset, commit, coordinatorEpoch } = control
+  return { offset, endTxnMarker: commit ? 'COMMIT' : 'ABORT', coordinatorEpoch }
+}
+
+function recordFields({ offset, timestamp, key, value, headers }: LogRecord, timeName: string): DumpedFields {
+  const sizes = { keySize: key?.length ?? -1, valueSize: value?.length ?? -1 }
+  return { offset, [timeName]: timestamp, ...sizes, headers, key, payload: value }
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { JournalFixture, segmentOf } from '../testing/journal-fixture.ts'
+import { testBatch } from '../testing/log-fixture.ts'
+import { dumpedFiles, dumpFile } from './dump.ts'
+import { type Finding, verifyPath } from './verify.ts'
+
+const SEGMENT = segmentOf({ directory: '/data/t-0' })
+
+/** After a power failure: the segment has one batch, and the journal has three more in as many groups. */
+async function crashed(): Promise<JournalFixture> {
+  const fixture = new JournalFixture()
+  await fixture.start()
+  const logs = await fixture.openLogs(1)
+  for (let i = 0; i < 3; i++) await fixture.append(logs)
+  fixture.losePower(logs)
+  fixture.disk.replaceFile('/data/replication-offset-checkpoint', Buffer.from('0\n1\nt 0 4\n'))
+  return fixture
+}
+
+function corruptGroup({ disk, files }: JournalFixture, index: number): void {
+  disk.open(files[0]!).write(Buffer.from([0xff]), index * 4096 + 100)
+}
+
+async function damageIn({ disk }: JournalFixture): Promise<string[]> {
+  const found: Finding[] = []
+  await verifyPath('/data', { disk, deep: false, report: (finding) => void found.push(finding) })
+  return found.filter(({ severity }) => severity === 'damage').map(({ problem }) => problem)
+}
+
+async function dumped({ disk }: JournalFixture, path: string): Promise<unknown[]> {
+  const lines = await Array.fromAsync(dumpFile(path, { disk, records: false, offset: 0, limit: 100 }))
+  return lines.map((line) =>
+    line.kind === 'problem' ? line.position : [line.fields['partition'], line.fields['baseOffset']],
+  )
+}
+
+test('a torn segment that the journal repairs is no damage', async () => {
+  const fixture = await crashed()
+  assert.deepEqual(await damageIn(fixture), [])
+  fixture.disk.open(SEGMENT).write(Buffer.alloc(100, 7), testBatch().length)
+  assert.deepEqual(await damageIn(fixture), [])
+})
+
+test('a corrupt group is damage, and so are the records that it takes', async () => {
+  const [middle, last] = [await crashed(), await crashed()]
+  corruptGroup(middle, 1)
+  corruptGroup(last, 2)
+  assert.deepEqual(await damageIn(middle), [
+    'groups that were durable are missing before this one',
+    `it ends here, and the journal continues it at ${3 * testBatch().length}`,
+    'it says 4 of t-0, whose log ends at 2',
+  ])
+  assert.deepEqual(await damageIn(last), [
+    'the bytes after the last group are no valid group',
+    'it says 4 of t-0, whose log ends at 3',
+  ])
+})
+
+test('the batches of a journal are dumped with their partition, also from a damaged file', async () => {
+  const fixture = await crashed()
+  const [path] = fixture.files
+  assert.ok(dumpedFiles(fixture.disk, '/data').includes(path!))
+  assert.deepEqual(await dumped(fixture, path!), [
+    ['t-0', 1],
+    ['t-0', 2],
+    ['t-0', 3],
+  ])
+  corruptGroup(fixture, 1)
+  await fixture.start()
+  assert.deepEqual(await dumped(fixture, `${path}.damaged`), [['t-0', 1], 8192, ['t-0', 3]])
+})

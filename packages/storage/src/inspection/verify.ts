@@ -1,0 +1,213 @@
+/**
+ * Owns `ottla log verify`: it checks a log directory, the directory of a partition, or one segment. It only reads, and
+ * takes no lock. So the files of a running broker may be incomplete: a problem at the end of an active segment may be
+ * gone a moment later.
+ */
+import { type Disk, DiskError } from '@ottla/base/disk'
+import {
+  CheckpointError,
+  CLEANER_OFFSET_NAME,
+  HIGH_WATERMARK_NAME,
+  LOG_START_NAME,
+  parseOffsets,
+  RECOVERY_POINT_NAME,
+} from '../files/checkpoint-file.ts'
+import {
+  CLEANED_SUFFIX,
+  DAMAGED_SUFFIX,
+  DELETED_SUFFIX,
+  FAILED_SYNC_SUFFIX,
+  LOG_SUFFIX,
+  META_PROPERTIES_NAME,
+  offsetInName,
+  RECORDS_LOST_NAME,
+  SNAPSHOT_SUFFIX,
+  SWAP_SUFFIX,
+} from '../files/file-names.ts'
+import { LEADER_EPOCHS_NAME, parseLeaderEpochs } from '../files/leader-epochs.ts'
+import { PartitionMetadataError, readPartitionMetadata } from '../files/partition-metadata.ts'
+import { isSnapshot } from '../producers/producer-state.ts'
+import { type JournaledExtent, journalFileAt, verifyJournal } from './inspect-journal.ts'
+import { type Finding, type VerifyOptions, verifySegment } from './verify-segment.ts'
+
+export type { Finding, VerifyOptions }
+
+export interface Verified {
+  partitions: number
+  segments: number
+  batches: number
+  bytes: number
+}
+
+const LOST_END = 'the log has lost its end, or is another one'
+const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
+const JOURNAL_GAP = 'records between the two are lost on this broker'
+const FAR_BEHIND = 'a start that follows no orderly stop reads them all: it takes longer'
+/** A recovery point is reported if so many segments lie wholly behind it. */
+const SEGMENTS_BEHIND_NOTED = 2
+
+const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
+const LEFTOVERS = new Map([
+  [DELETED_SUFFIX, 'is being deleted; a start goes on with it'],
+  [CLEANED_SUFFIX, 'of a compaction that did not end; a start removes it'],
+  [SWAP_SUFFIX, 'of a compaction that was putting its result in place; a start goes on with it'],
+  [FAILED_SYNC_SUFFIX, 'writing or syncing has failed from there on; a start writes that once more'],
+  ['.tmp', 'of a replacement that did not end; a start removes it'],
+  [DAMAGED_SUFFIX, 'what an earlier start cut off a damaged log and kept; nobody reads it again'],
+])
+
+/** Rejects with DiskError if the path cannot be read, or if it is no place for logs: nothing would be checked. */
+export async function verifyPath(path: string, options: VerifyOptions): Promise<Verified> {
+  const verified: Verified = { partitions: 0, segments: 0, batches: 0, bytes: 0 }
+  const { disk } = options
+  if (path.endsWith(LOG_SUFFIX)) {
+    await addSegment(path, path.slice(path.lastIndexOf('/') + 1), { verified, options })
+    return verified
+  }
+  const entries = disk.list(path)
+  const isPartition = entries.some(({ name, isDirectory }) => !isDirectory && offsetInName(name, LOG_SUFFIX) !== null)
+  const isLogDirectory = entries.some(({ name, isDirectory }) =>
+    isDirectory ? PARTITION_DIRECTORY.test(name) : name === META_PROPERTIES_NAME,
+  )
+  if (!isPartition && !isLogDirectory) {
+    const wanted = 'name a data directory, the directory of a partition, or a .log file'
+    throw new DiskError(`Cannot check "${path}": it holds no logs: ${wanted}`, 'ENOENT')
+  }
+  if (isPartition) await verifyPartition(path, { verified, options })
+  else await verifyLogDirectory(path, verified, options)
+  return verified
+}
+
+interface Counting {
+  readonly verified: Verified
+  readonly options: VerifyOptions
+  /** What the journal has of the log. Default: nothing. */
+  readonly journaled?: readonly JournaledExtent[] | undefined
+}
+
+/** Returns the end offset that the segment has after a replay of the journal. */
+async function addSegment(
+  path: string,
+  name: string,
+  { verified, options, journaled = [] }: Counting,
+): Promise<number> {
+  const baseOffset = offsetInName(name, LOG_SUFFIX) ?? 0
+  const extents = journaled.filter(({ segment }) => segment === baseOffset)
+  const report = (finding: Finding): void => {
+    const { file, position } = finding
+    const isRestored = file === path && extents.some(({ from, to }) => from <= position! && position! < to)
+    options.report(isRestored ? { ...finding, meaning: IN_JOURNAL, severity: 'rebuilt' } : finding)
+  }
+  let { endOffset, batches, bytes } = await verifySegment(path, baseOffset, { ...options, report })
+  verified.segments++
+  verified.batches += batches
+  verified.bytes += bytes
+  for (const extent of extents) {
+    if (extent.from > bytes) {
+      const problem = `it ends here, and the journal continues it at ${extent.from}`
+      options.report({ file: path, position: bytes, problem, meaning: JOURNAL_GAP, severity: 'damage' })
+      break
+    }
+    bytes = Math.max(bytes, extent.to)
+    endOffset = Math.max(endOffset, extent.endOffset)
+  }
+  return endOffset
+}
+
+async function verifyLogDirectory(path: string, verified: Verified, options: VerifyOptions): Promise<void> {
+  const logs = new Map<string, Extent>()
+  const entries = options.disk.list(path)
+  const journal = await verifyJournal(path, options)
+  for (const { name } of entries.filter((entry) => entry.name.endsWith(DAMAGED_SUFFIX) && journalFileAt(entry.name))) {
+    const meaning = 'a journal file that was corrupt or stale; no broker reads it again, but `ottla log dump` does'
+    options.report({ file: `${path}/${name}`, position: null, problem: 'it is a leftover', meaning, severity: 'note' })
+  }
+  for (const { name, isDirectory } of entries) {
+    if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
+    const directory = `${path}/${name}`
+    // In a local cluster each broker has its log directory here, whose name may look like that of a partition.
+    if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
+      await verifyLogDirectory(directory, verified, options)
+    } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))
+  }
+  for (const name of [RECOVERY_POINT_NAME, LOG_START_NAME, HIGH_WATERMARK_NAME, CLEANER_OFFSET_NAME]) {
+    const file = `${path}/${name}`
+    if (options.disk.exists(file)) verifyCheckpoint(file, logs, options)
+  }
+}
+
+/** Where a log ends, and where its segments begin. */
+interface Extent {
+  readonly endOffset: number
+  readonly baseOffsets: readonly number[]
+}
+
+function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { disk, report }: VerifyOptions): void {
+  try {
+    for (const { topic, partition, offset } of parseOffsets(disk.readFile(file), file)) {
+      const log = logs.get(`${topic}-${partition}`)
+      const said = `it says ${offset} of ${topic}-${partition}, `
+      const tell = (rest: string, meaning: string, severity: Finding['severity']) =>
+        report({ file, position: null, problem: said + rest, meaning, severity })
+      if (log === undefined) continue
+      if (offset > log.endOffset) tell(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
+      const behind = log.baseOffsets.filter((base) => base >= offset).length
+      if (file.endsWith(RECOVERY_POINT_NAME) && behind >= SEGMENTS_BEHIND_NOTED)
+        tell(`and ${behind} segments lie behind that`, FAR_BEHIND, 'note')
+    }
+  } catch (error) {
+    if (!(error instanceof CheckpointError)) throw error
+    const meaning = 'a start takes it as empty, checks every log from its beginning and writes it anew'
+    report({ file, position: null, problem: error.message, meaning, severity: 'rebuilt' })
+  }
+}
+
+async function verifyPartition(path: string, counting: Counting): Promise<Extent> {
+  const { verified, options } = counting
+  const { disk, report } = options
+  const names = disk.list(path).flatMap(({ name, isDirectory }) => (isDirectory ? [] : [name]))
+  verified.partitions++
+  const baseOffsets: number[] = []
+  let endOffset: number | null = null
+  for (const name of names.filter((one) => offsetInName(one, LOG_SUFFIX) !== null)) {
+    const file = `${path}/${name}`
+    const baseOffset = offsetInName(name, LOG_SUFFIX)!
+    if (endOffset !== null && baseOffset !== endOffset) {
+      const problem = `it begins at ${baseOffset}, where its predecessor ends at ${endOffset}`
+      const meaning = 'usual in a compacted log; in any other a segment is missing'
+      report({ file, position: null, problem, meaning, severity: baseOffset < endOffset ? 'damage' : 'note' })
+    }
+    baseOffsets.push(baseOffset)
+    endOffset = await addSegment(file, name, counting)
+  }
+  for (const name of names) verifySmallFile(path, name, options)
+  return { endOffset: endOffset ?? 0, baseOffsets }
+}
+
+function verifySmallFile(path: string, name: string, { disk, report }: VerifyOptions): void {
+  const file = `${path}/${name}`
+  const tell = (problem: string, meaning: string, severity: Finding['severity'] = 'rebuilt') =>
+    report({ file, position: null, problem, meaning, severity })
+  for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) tell('it is a leftover', meaning, 'note')
+  if (name === RECORDS_LOST_NAME)
+    tell('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
+  if (name === LEADER_EPOCHS_NAME && parseLeaderEpochs(disk.readFile(file), file) === null) {
+    tell('it is no checkpoint of leader epochs', 'a start takes them from the batches')
+  }
+  if (name.endsWith(SNAPSHOT_SUFFIX) && !isSnapshot(disk.readFile(file))) {
+    tell('its version, size or checksum is wrong', 'a start takes an older one, and the rest from the batches')
+  }
+  if (name === 'partition.metadata' && !isMetadata(disk, path)) {
+    tell('it names no topic id', 'a start takes the directory for that of its name, and writes it anew')
+  }
+}
+
+function isMetadata(disk: Disk, path: string): boolean {
+  try {
+    readPartitionMetadata(disk, path)
+    return true
+  } catch (error) {
+    if (error instanceof PartitionMetadataError) return false
+    throw error
+  }
+}

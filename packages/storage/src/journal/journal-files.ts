@@ -1,0 +1,181 @@
+/**
+ * Owns the files of a journal: which exist, which logs need them, and their creation and removal. Files are independent of each other.
+ * One that has ended is removed as soon as each of its logs has flushed or was replayed.
+ */
+
+import type { Random } from '@ottla/base'
+import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import { DAMAGED_SUFFIX } from '../files/file-names.ts'
+import { incarnationPath } from '../files/incarnation-file.ts'
+import type { GroupWriter } from './group-writer.ts'
+import {
+  type JournalFileName,
+  journalFileName,
+  KEY_BYTES,
+  parseJournalFileName,
+  parseLogKey,
+} from './journal-format.ts'
+
+/** Logs that flush or are replayed at one time. They share the disk with the fsyncs that producers wait for. */
+const CONCURRENT_LOGS_MAX = 8
+
+export interface JournalFilesOptions {
+  readonly disk: Disk
+  readonly syncs: SyncQueue
+  readonly random: Random
+  readonly logger: Logger
+  /** The log directory. */
+  readonly directory: string
+  /** The other log directories of the broker. An operator may have moved a log there after a crash. Default: none. */
+  readonly otherDirectories?: readonly string[]
+  /** Records durably whether the directory has a journal that older releases must not ignore. Rejects with DiskError. */
+  readonly reserve?: (isReserved: boolean) => Promise<void>
+}
+
+/** A log that this process has opened. */
+export interface FlushableLog {
+  /** Its segments have, durably, every batch that the journal has acknowledged; or the log is deleted. */
+  readonly isFlushed: boolean
+  /** It has failed or is closed, and cannot flush. */
+  readonly isOffline: boolean
+  /** Fsyncs the segment. A failure takes the log offline, and does not reject. */
+  flush(): Promise<void>
+}
+
+export interface JournalFile extends JournalFileName {
+  readonly path: string
+  /** The logs that may need the file, by log key. Null: the log of an earlier process. */
+  readonly logs: Map<string, FlushableLog | null>
+  bytes: number
+  /** Null until the first group. */
+  writer: GroupWriter | null
+  /** No further group begins in it. */
+  isEnded: boolean
+  /** It is kept for an operator under another name, instead of being removed. */
+  isDamaged: boolean
+}
+
+export class JournalFiles {
+  /** The oldest first. */
+  readonly all: JournalFile[]
+  readonly #options: JournalFilesOptions
+  #lastNumber: number
+  /** Creations and removals run one at a time, so that `reserve` follows them in order. */
+  #changing: Promise<unknown> = Promise.resolve()
+
+  /** Throws DiskError. */
+  constructor(options: JournalFilesOptions) {
+    const { disk, directory } = options
+    this.#options = options
+    this.all = journalFilesIn(disk, directory).map((name) => ({
+      ...fileOf(name),
+      bytes: disk.stat(name.path)?.size ?? 0,
+      isEnded: true,
+    }))
+    this.#lastNumber = this.all.at(-1)?.number ?? 0
+  }
+
+  /** The keys of the logs that need a replay before they are opened again. */
+  get offlineKeys(): Set<string> {
+    const keysOf = ({ logs }: JournalFile) => logs.keys().filter((logKey) => needsReplay(logs.get(logKey)))
+    return new Set(this.all.values().flatMap(keysOf))
+  }
+
+  isOffline(logKey: string): boolean {
+    return this.all.some(({ logs }) => needsReplay(logs.get(logKey)))
+  }
+
+  /** The next file, empty, with a durable name. Rejects with DiskError, and may leave an ended file. */
+  create(): Promise<JournalFile> {
+    const { disk, directory, random, reserve } = this.#options
+    return this.#change(async () => {
+      const name = { number: ++this.#lastNumber, key: random.bytes(KEY_BYTES) }
+      const file = fileOf({ ...name, path: `${directory}/${journalFileName(name)}` })
+      disk.open(file.path, { create: true }).close()
+      this.all.push(file)
+      try {
+        // Not through the queue of fsyncs: producers may be waiting for this one.
+        await disk.syncNames(directory)
+        await reserve?.(true)
+        return file
+      } catch (error) {
+        file.isEnded = true
+        throw error
+      }
+    })
+  }
+
+  /** Removes those of the files that no log needs. They have ended and are closed. Rejects with DiskError. */
+  removeUnneeded(files: readonly JournalFile[]): Promise<void> {
+    const { disk, directory, reserve } = this.#options
+    return this.#change(async () => {
+      // The oldest first, durably: in a journal of an earlier release, later entries cancel earlier ones.
+      for (const file of files) {
+        if (!this.all.includes(file) || file.logs.values().some((log) => log?.isFlushed !== true)) continue
+        if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
+        else await disk.removeTree(file.path)
+        await disk.syncNames(directory)
+        this.all.splice(this.all.indexOf(file), 1)
+      }
+      // A full disk may refuse this. The directory then stays reserved until the next clean shutdown.
+      if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
+    })
+  }
+
+  #change<T>(change: () => Promise<T>): Promise<T> {
+    const changed = this.#changing.then(change)
+    this.#changing = changed.catch(() => {})
+    return changed
+  }
+}
+
+/** In ascending order. Throws DiskError. */
+export function journalFilesIn(disk: Disk, directory: string): (JournalFileName & { readonly path: string })[] {
+  const files = disk.list(directory).flatMap(({ name, isDirectory }) => {
+    const parsed = isDirectory ? null : parseJournalFileName(name)
+    return parsed === null ? [] : [{ ...parsed, path: `${directory}/${name}` }]
+  })
+  return files.sort((left, right) => left.number - right.number)
+}
+
+/**
+ * The directories of the log that entries with this key belong to. Throws DiskError, unless the log is in its own log directory and only
+ * another one cannot be read.
+ */
+export function directoriesOfLog(
+  logKey: string,
+  { disk, directory, otherDirectories = [] }: Pick<JournalFilesOptions, 'disk' | 'directory' | 'otherDirectories'>,
+): string[] {
+  const { name, incarnation } = parseLogKey(logKey)
+  const found: string[] = []
+  for (const place of [directory, ...otherDirectories].map((one) => `${one}/${name}`)) {
+    try {
+      if (disk.exists(incarnation === null ? place : incarnationPath(place, incarnation))) found.push(place)
+    } catch (error) {
+      if (found.length === 0 || !(error instanceof DiskError)) throw error
+    }
+  }
+  // Without an incarnation, a directory of the same name elsewhere may be that of another topic.
+  return incarnation === null ? found.slice(0, 1) : found
+}
+
+/** Calls `act` for each item, a few at a time. */
+export async function forEachLog<T>(items: IterableIterator<T>, act: (item: T) => Promise<void>): Promise<void> {
+  const work = async (): Promise<void> => {
+    for (const item of items) await act(item)
+  }
+  await Promise.all(Array.from({ length: CONCURRENT_LOGS_MAX }, work))
+}
+
+export function ignoreDiskError(error: unknown): void {
+  if (!(error instanceof DiskError)) throw error
+}
+
+function fileOf(name: JournalFileName & { readonly path: string }): JournalFile {
+  return { ...name, bytes: 0, logs: new Map(), writer: null, isEnded: false, isDamaged: false }
+}
+
+function needsReplay(log: FlushableLog | null | undefined): boolean {
+  return log === null || (log?.isOffline === true && !log.isFlushed)
+}

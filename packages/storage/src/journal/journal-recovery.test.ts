@@ -1,0 +1,186 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { assignOffset } from '@ottla/protocol/records'
+import { RECORDS_LOST_NAME } from '../files/file-names.ts'
+import { incarnationPath, newIncarnation } from '../files/incarnation-file.ts'
+import { JournalFixture, segmentOf } from '../testing/journal-fixture.ts'
+import { testBatch } from '../testing/log-fixture.ts'
+
+const FIRST = segmentOf({ directory: '/data/t-0' })
+
+/** Each log has one batch in its own files, and three more in as many groups. */
+async function journaled(count: number) {
+  const fixture = new JournalFixture()
+  await fixture.start()
+  const logs = await fixture.openLogs(count)
+  for (let i = 0; i < 3; i++) await fixture.append(logs)
+  return { fixture, logs }
+}
+
+async function endOf(fixture: JournalFixture, name: string): Promise<number> {
+  return (await fixture.open(name)).logEndOffset
+}
+
+test('a journal that cannot be read is kept, and its logs are offline until it can', async () => {
+  const { fixture, logs } = await journaled(2)
+  fixture.losePower(logs)
+  fixture.isUnreadable = (path) => path.includes('journal')
+  await fixture.start()
+  await fixture.time.run(120_000)
+  for (const name of ['t-0', 'new-0']) await assert.rejects(fixture.open(name), /until the journal is replayed/)
+  await fixture.until(fixture.journal.close())
+  assert.deepEqual([fixture.journal.isEmpty, fixture.files.length], [false, 1])
+  assert.match(fixture.messages[0]!, /^Cannot replay the journal/)
+  fixture.end('kill')
+  await fixture.start()
+  fixture.isUnreadable = () => false
+  await fixture.time.run(1_000)
+  assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 4, []])
+})
+
+test('a corrupt group is reported, its file is kept, and a log with a gap is marked', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  const [path] = fixture.files
+  fixture.disk.open(path!).write(Buffer.from([0xff]), 4096 + 100)
+  await fixture.start()
+  assert.deepEqual(fixture.files, [`${path}.damaged`])
+  assert.deepEqual(
+    fixture.messages.map((message) => message.slice(0, 23)),
+    ['Journal file is corrupt', 'A log lacks records tha'],
+  )
+  fixture.end('power failure')
+  await fixture.start()
+  assert.deepEqual([await endOf(fixture, 't-0'), fixture.disk.exists(`/data/t-0/${RECORDS_LOST_NAME}`)], [2, true])
+})
+
+test('a log that has failed gets back what its segment has lost, before it is opened again', async () => {
+  const { fixture, logs } = await journaled(2)
+  logs[0]!.takeOffline(new Error('failed'))
+  await fixture.until(logs[0]![Symbol.asyncDispose]())
+  fixture.disk.open(FIRST).truncate(testBatch().length)
+  assert.deepEqual([await endOf(fixture, 't-0'), fixture.journal.offlineCount], [4, 0])
+})
+
+test('a log that cannot be replayed stays offline, and does not bring back what others truncate meanwhile', async () => {
+  const { fixture, logs } = await journaled(2)
+  fixture.losePower(logs)
+  fixture.disk.failNext({ operation: 'open', path: FIRST, code: 'EACCES' })
+  await fixture.start({ isOn: false })
+  await assert.rejects(fixture.open('t-0'), { code: 'EACCES' })
+  await fixture.until((await fixture.open('t-1')).changes.truncateTo(2))
+  fixture.end('power failure')
+  await fixture.start()
+  assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 2, []])
+})
+
+test('truncated batches do not come back, and later ones do', async () => {
+  const { fixture, logs } = await journaled(2)
+  for (const log of logs) await fixture.until(log.changes.truncateTo(2))
+  for (let i = 0; i < 3; i++) await fixture.append(logs.slice(1))
+  assert.equal(logs[1]!.settledOffset, 3)
+  fixture.losePower(logs)
+  await fixture.start()
+  assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.messages], [2, 5, []])
+})
+
+test('a new log of the same name gets no batch of the deleted one', async () => {
+  const { fixture, logs } = await journaled(1)
+  await fixture.until(logs[0]!.abandon())
+  await fixture.disk.removeTree('/data/t-0')
+  fixture.losePower(await fixture.openLogs(1))
+  await fixture.start()
+  assert.equal(await endOf(fixture, 't-0'), 1)
+})
+
+test('a segment that was replaced by another history keeps what it has', async () => {
+  const { fixture, logs } = await journaled(3)
+  fixture.losePower(logs)
+  const retried = testBatch()
+  assignOffset(retried, 0, 1, 7)
+  const first = fixture.disk.readFile(FIRST)
+  const contents = [[first, testBatch({ valueBytes: 11 })], [first, retried], [testBatch({ valueBytes: 200 })]]
+  for (const [i, log] of logs.entries()) fixture.disk.replaceFile(segmentOf(log), Buffer.concat(contents[i]!))
+  await fixture.start()
+  for (const [i, log] of logs.entries())
+    assert.deepEqual(fixture.disk.readFile(segmentOf(log)), Buffer.concat(contents[i]!))
+})
+
+test('a log that was moved to another log directory cannot be opened before it is replayed there', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  fixture.disk.makeDirectory('/other')
+  fixture.disk.rename('/data/t-0', '/other/t-0')
+  const path = segmentOf({ directory: '/other/t-0' })
+  fixture.disk.failNext({ operation: 'open', path, code: 'EACCES' })
+  await fixture.start({ otherDirectories: ['/other'] })
+  await assert.rejects(fixture.journal.restore('/other/t-0'), { code: 'EACCES' })
+  await fixture.time.run(1_000)
+  await fixture.until(fixture.journal.restore('/other/t-0'))
+  assert.equal(fixture.disk.readFile(path).length, 4 * testBatch().length)
+})
+
+test('while a journal cannot be read, a log that was moved away from it stays offline, and those of other directories do not', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  fixture.disk.makeDirectory('/other/u-0')
+  fixture.disk.replaceFile(incarnationPath('/other/u-0', newIncarnation(fixture.random, '/other')), Buffer.alloc(0))
+  fixture.disk.rename('/data/t-0', '/other/t-0')
+  fixture.isUnreadable = (path) => path.includes('journal')
+  await fixture.start({ otherDirectories: ['/other'] })
+  await assert.rejects(fixture.journal.restore('/other/t-0'), { code: 'EIO' })
+  await fixture.journal.restore('/other/u-0')
+})
+
+test('both copies of a log are replayed', async () => {
+  const { fixture, logs } = await journaled(1)
+  fixture.losePower(logs)
+  const { disk } = fixture
+  disk.makeDirectory('/other/t-0')
+  for (const { name } of disk.list('/data/t-0'))
+    disk.replaceFile(`/other/t-0/${name}`, disk.readFile(`/data/t-0/${name}`))
+  await fixture.start({ otherDirectories: ['/other'] })
+  const sizes = ['/data/t-0', '/other/t-0'].map((directory) => disk.readFile(segmentOf({ directory })).length)
+  assert.deepEqual(sizes, [4 * testBatch().length, 4 * testBatch().length])
+})
+
+test('a journal that is larger than the memory for a replay is replayed completely', async () => {
+  const fixture = new JournalFixture()
+  await fixture.start({ fileBytesMax: 64 * 1024 * 1024 })
+  const logs = await fixture.openLogs(80)
+  for (let i = 0; i < 16; i++) await fixture.append(logs, testBatch({ valueBytes: 30_000 }))
+  assert.ok(fixture.journal.bytes > 36 * 1024 * 1024)
+  fixture.losePower(logs)
+  await fixture.start()
+  for (const index of logs.keys()) assert.equal(await endOf(fixture, `t-${index}`), 17)
+})
+
+/** Written by a42e959d: `plain-0` has 7 of its 8 batches in the journal alone, and `truncated-0` was truncated from 5 batches to 2. */
+function leftByEarlierRelease(): JournalFixture {
+  const fixture = new JournalFixture()
+  const stored = readFileSync(new URL('../testing/journal-without-incarnations.json.gz', import.meta.url))
+  for (const [path, base64] of Object.entries<string | null>(JSON.parse(String(gunzipSync(stored))))) {
+    if (base64 === null) fixture.disk.makeDirectory(path)
+    else fixture.disk.replaceFile(path, Buffer.from(base64, 'base64'))
+  }
+  fixture.disk.syncAll()
+  return fixture
+}
+
+test('a journal of an earlier release is replayed, without the entries that it cancels', async () => {
+  const fixture = leftByEarlierRelease()
+  await fixture.start()
+  assert.deepEqual([await endOf(fixture, 'plain-0'), await endOf(fixture, 'truncated-0')], [8, 2])
+  assert.deepEqual([fixture.files, fixture.messages], [[], []])
+})
+
+test('no log opens until a journal of an earlier release is replayed completely', async () => {
+  const fixture = leftByEarlierRelease()
+  fixture.disk.failNext({ operation: 'open', path: segmentOf({ directory: '/data/plain-0' }), code: 'EACCES' })
+  await fixture.start()
+  await assert.rejects(fixture.open('truncated-0'), /plain-0/)
+  await fixture.time.run(1_000)
+  assert.deepEqual([await endOf(fixture, 'truncated-0'), await endOf(fixture, 'plain-0')], [2, 8])
+})

@@ -1,0 +1,128 @@
+/**
+ * Owns when a journal is replayed: for all logs after a crash, and for a log that has failed before it is opened again. Until its replay
+ * has succeeded, a log stays offline and its files of the journal stay. While a file cannot be read, that is every log of the directory,
+ * and every log that was moved between log directories.
+ */
+import { basename, dirname } from 'node:path'
+import { DiskError } from '@ottla/base/disk'
+import type { Clock } from '@ottla/base/time'
+import { fileNamesIn } from '../files/file-names.ts'
+import { incarnationsIn, isIncarnationOf } from '../files/incarnation-file.ts'
+import { directoriesOfLog, ignoreDiskError, type JournalFiles, type JournalFilesOptions } from './journal-files.ts'
+import { logKeyOf, parseLogKey } from './journal-format.ts'
+// Not loaded on demand: the process may be out of file descriptors by then.
+import { replay } from './replay.ts'
+
+/** The pause after a failed replay. Thousands of offline logs may ask for the next one. */
+const RETRY_BACKOFF_MS = 400
+/** The same where no log asks. */
+const IDLE_RETRY_BACKOFF_MS = 30_000
+
+export interface JournalRecoveryOptions extends JournalFilesOptions {
+  readonly clock: Clock
+}
+
+export class JournalRecovery {
+  /** Whether the files of the last process were read. */
+  isRead = false
+  /** The number of the group after their last one. */
+  nextGroup = 0
+  readonly #files: JournalFiles
+  readonly #options: JournalRecoveryOptions
+  /** By the directory of each log that was replayed and not opened since: its last segment, which is durable as it is. */
+  readonly #durableSegments = new Map<string, number>()
+  #replaying: Promise<void> | null = null
+  #failure: { readonly error: DiskError; readonly atMs: number } | null = null
+
+  constructor(files: JournalFiles, options: JournalRecoveryOptions) {
+    this.#files = files
+    this.#options = options
+  }
+
+  /** Callers share a replay. It does not reject: `restore` reports its failure. */
+  replay(): Promise<void> {
+    this.#replaying ??= this.#replay().finally(() => {
+      this.#replaying = null
+    })
+    return this.#replaying
+  }
+
+  /** Replays the offline logs, so that their files can be removed: on a full disk they cannot be opened before that. */
+  async replayOffline({ isUrgent }: { readonly isUrgent: boolean }): Promise<void> {
+    await this.#replaying
+    const mayRetry = isUrgent || this.#mayRetryAfter(IDLE_RETRY_BACKOFF_MS)
+    if (mayRetry && this.isRead && this.#files.offlineKeys.size > 0) await this.replay()
+  }
+
+  #mayRetryAfter(backoffMs: number): boolean {
+    return this.#failure === null || this.#options.clock.monotonicMs() - this.#failure.atMs >= backoffMs
+  }
+
+  /** As `Journal.restore`. */
+  async restore(directory: string): Promise<number | null> {
+    // A replay in progress may have begun before the log failed.
+    if (this.#needsReplay(directory)) await this.#replaying
+    if (this.#mayRetryAfter(RETRY_BACKOFF_MS) && this.#needsReplay(directory)) await this.replay()
+    if (this.#needsReplay(directory)) {
+      const { message = 'its replay is pending', code = 'EIO' } = this.#failure?.error ?? {}
+      throw new DiskError(`Cannot open "${directory}" until the journal is replayed: ${message}`, code)
+    }
+    const segment = this.#durableSegments.get(directory) ?? null
+    this.#durableSegments.delete(directory)
+    return segment
+  }
+
+  #needsReplay(directory: string): boolean {
+    const { disk } = this.#options
+    if (!this.isRead && dirname(directory) === this.#options.directory) return true
+    if (this.#files.all.length === 0 || !disk.exists(directory)) return false
+    const incarnations = incarnationsIn(fileNamesIn(disk, directory))
+    if (!this.isRead) return incarnations.some((id) => !isIncarnationOf(id, dirname(directory)))
+    return incarnations.some((id) => this.#files.isOffline(logKeyOf(basename(directory), id)))
+  }
+
+  async #replay(): Promise<void> {
+    const { clock, logger, directory } = this.#options
+    try {
+      const error = await this.#replayFiles()
+      this.#failure = error && { error, atMs: clock.monotonicMs() }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+      this.#failure = { error, atMs: clock.monotonicMs() }
+      logger.error(
+        'Cannot replay the journal. Its files are kept, and the partitions that need them stay offline. The broker retries; check the disk',
+        { directory, error },
+      )
+    }
+  }
+
+  /** Whether this process still holds the log, and its directory is missing. An operator may put it back. */
+  #isAwaited(logKey: string): boolean {
+    if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
+    try {
+      return directoriesOfLog(parseLogKey(logKey).name, this.#options).length === 0
+    } catch (error) {
+      ignoreDiskError(error)
+      return true
+    }
+  }
+
+  /** Returns the error of a log that could not be written. Rejects with DiskError. */
+  async #replayFiles(): Promise<DiskError | null> {
+    const { offlineKeys } = this.#files
+    const awaited = new Set(offlineKeys.values().filter((key) => this.#isAwaited(key)))
+    const logKeys = this.isRead ? offlineKeys.difference(awaited) : null
+    const files = this.#files.all.filter(({ logs }) => logKeys === null || logs.keys().some((key) => logKeys.has(key)))
+    const { logs, nextGroup } = await replay(files, { ...this.#options, logKeys })
+    for (const [directory, copy] of logs.flatMap(({ error, copies }) => (error === null ? [...copies] : []))) {
+      if (copy.misfit === null) this.#durableSegments.set(directory, copy.lastSegment)
+    }
+    if (!this.isRead) {
+      await this.#files.removeUnneeded(files)
+      this.nextGroup = nextGroup
+      this.isRead = true
+    }
+    const missing = awaited.size > 0 ? new DiskError('The directory of an offline log is missing', 'ENOENT') : null
+    return logs.find(({ error }) => error !== null)?.error ?? missing
+  }
+}

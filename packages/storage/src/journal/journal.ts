@@ -1,0 +1,374 @@
+/**
+ * Owns the journal of one log directory. Logs that need a few new batches to be durable join the next group, which is written and fsynced
+ * once. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as without a journal.
+ *
+ * Invariant: a batch that a group has made durable stays in a journal file until its segment is fsynced.
+ *
+ * A checkpoint begins the next file, flushes the logs of the earlier ones beside the groups, and removes those files. One runs at a time,
+ * and the current file grows meanwhile: so the size of the journal follows the time of one pass over all logs. A checkpoint releases
+ * space as it progresses. If the logs write faster than that, they wait.
+ *
+ * After a failed write or fsync, the logs of the group fsync their own files, and the next group begins a new file.
+ */
+
+import { Counter } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { taskFields } from '@ottla/base/logging'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Timers } from '@ottla/base/time'
+import { newIncarnation } from '../files/incarnation-file.ts'
+import { GroupWriter } from './group-writer.ts'
+import { type FlushableLog, forEachLog, ignoreDiskError, type JournalFile, JournalFiles } from './journal-files.ts'
+import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
+import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
+
+export interface JournalLimits {
+  /** A log with more new bytes fsyncs its own file: that costs less than writing them twice. */
+  readonly rangeBytesMax?: number
+  /** A checkpoint begins when the current file has this size for every `LOGS_PER_FILE` of its logs. */
+  readonly fileBytesMax?: number
+  /** A checkpoint begins when the current file has this age, so that deleted records do not stay in it. */
+  readonly fileMsMax?: number
+  /** For the file of a checkpoint in progress and the current one together. Default: `capacityOf`. */
+  readonly capacityBytes?: number
+}
+
+const MEBIBYTE = 1024 * 1024
+const DEFAULT_LIMITS = { rangeBytesMax: 32 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
+/** The capacity is a share of the disk. The upper bound limits the time of a replay. */
+const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYTE }
+const LOGS_PER_FILE = 256
+/** Limits that growth, and with it the usual time of a replay. */
+const FILE_FACTOR_MAX = 8
+/** The part of a file's capacity that is free when a checkpoint begins. Its progress releases the rest. */
+const INITIAL_SHARE = 0.25
+/** A group is copied and checksummed in one turn of the event loop. */
+const GROUP_BYTES_MAX = 4 * 1024 * 1024
+/** The part of `fileBytesMax` that is filled with zeros at one time. The group that is fsynced with them waits longer. */
+const FILL_SHARE = 1 / 64
+/** After two failures within this time, the journal begins no file for as long. */
+const RETRY_BACKOFF_MS = 1000
+/** The shortest time between two log lines about failures, or about a full journal. */
+const LOG_INTERVAL_MS = 60_000
+
+export interface JournalOptions extends WithProbes, JournalRecoveryOptions, JournalLimits {
+  readonly timers: Timers
+  /** Whether it takes batches. Otherwise it only replays what an earlier process has left. */
+  readonly isOn: boolean
+  /** A release that does not know this journal has used the logs since its files were written. */
+  readonly isStale?: boolean
+}
+
+export interface JournaledLog extends FlushableLog {
+  /**
+   * Begins the log's round of syncing, and returns the log key of its entry in the group. Returns null if no round is due any more, or if
+   * the log fsyncs its own files, as it must without a group.
+   */
+  joinGroup(group: GroupBuffer | null): string | null
+  /** If the group is not durable, the log fsyncs its own files. */
+  groupEnded(isDurable: boolean): void
+}
+
+/** The checkpoint in progress. */
+interface Checkpoint {
+  /** The bytes of the groups since it began. */
+  bytes: number
+  /** The part of its logs that have flushed, from 0 to 1. */
+  progress: number
+}
+
+export class Journal {
+  readonly limits: Required<JournalLimits>
+  /** Rounds in which a log fsynced its own files: for many new bytes, for other files than its segment, or after a journal failure. */
+  readonly fallbacks = { large: new Counter(), metadata: new Counter(), error: new Counter() }
+  readonly failures = new Counter()
+  /** The time for which logs have waited for space. */
+  readonly fullMs = new Counter()
+  /** The duration of the last checkpoint. */
+  checkpointMs = 0
+  readonly #options: JournalOptions
+  readonly #files: JournalFiles
+  readonly #recovery: JournalRecovery
+  readonly #group = new GroupBuffer()
+  /** The logs that wait for the next group, in the order of their requests. */
+  readonly #due = new Set<JournaledLog>()
+  #current: JournalFile | null = null
+  #firstGroupMs = 0
+  #zeros: Buffer | null = null
+  #isScheduled = false
+  #writing: Promise<void> | null = null
+  #rolling: Promise<void> | null = null
+  #checkpointing: Promise<void> | null = null
+  #checkpoint: Checkpoint | null = null
+  #fullSinceMs: number | null = null
+  #failedMs = Number.NEGATIVE_INFINITY
+  #retryMs = 0
+  readonly #loggedMs = { failure: Number.NEGATIVE_INFINITY, full: Number.NEGATIVE_INFINITY }
+  #isClosed = false
+
+  private constructor(options: JournalOptions) {
+    const {
+      rangeBytesMax,
+      fileBytesMax,
+      fileMsMax,
+      capacityBytes = capacityOf(options),
+    } = { ...DEFAULT_LIMITS, ...options }
+    this.limits = { rangeBytesMax, fileBytesMax, fileMsMax, capacityBytes }
+    this.#options = options
+    this.#files = new JournalFiles(options)
+    this.#recovery = new JournalRecovery(this.#files, options)
+  }
+
+  /** Replays the files of the last process. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
+  static async open(options: JournalOptions): Promise<Journal> {
+    const journal = new Journal(options)
+    if (options.isStale) await journal.#setAside()
+    if (journal.isEmpty) journal.#recovery.isRead = true
+    else await journal.#recovery.replay()
+    return journal
+  }
+
+  async #setAside(): Promise<void> {
+    const { logger, directory } = this.#options
+    for (const file of this.#files.all) file.isDamaged = file.bytes > 0
+    if (this.bytes > 0) {
+      logger.error(
+        'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Without other replicas, records that only the journal had are lost',
+        { directory },
+      )
+    }
+    await this.#files.removeUnneeded([...this.#files.all])
+  }
+
+  get isOn(): boolean {
+    return this.#options.isOn && !this.#isClosed
+  }
+  /** False while the files of the last process cannot be read. No log of the directory opens meanwhile. */
+  get isRead(): boolean {
+    return this.#recovery.isRead
+  }
+  /** Whether a start would find nothing to replay. */
+  get isEmpty(): boolean {
+    return this.#files.all.length === 0
+  }
+  get bytes(): number {
+    return this.#files.all.reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+  /** The number of offline logs that retain files. They do not count towards the capacity. */
+  get offlineCount(): number {
+    return this.#files.offlineKeys.size
+  }
+
+  newIncarnation(): string {
+    return newIncarnation(this.#options.random, this.#options.directory)
+  }
+
+  /**
+   * Called before the log in this directory is opened from its files, or created. Replays what its segments may lack. Returns the base
+   * offset of its last segment if a replay has fsynced it, otherwise null. Rejects with DiskError.
+   */
+  restore(directory: string): Promise<number | null> {
+    return this.#recovery.restore(directory)
+  }
+
+  /** Calls `joinGroup` of the log when the next group is written. */
+  enqueue(log: JournaledLog): void {
+    this.#due.add(log)
+    if (this.#isScheduled || this.#writing !== null) return
+    this.#isScheduled = true
+    // All logs with new batches in this turn of the event loop join the same group.
+    this.#options.timers.soon(this.#writeNext)
+  }
+
+  /** Called every second. */
+  checkFiles(): void {
+    if (this.#isClosed) return
+    const { clock, disk } = this.#options
+    const current = this.#current
+    try {
+      // The kernel lets a process write and fsync a removed file, but a power failure would take it.
+      if (current !== null && !disk.exists(current.path)) throw new DiskError(`"${current.path}" was removed`, 'ENOENT')
+    } catch (error) {
+      this.#fail(error, current)
+    }
+    const isOld =
+      current !== null && current.bytes > 0 && clock.monotonicMs() - this.#firstGroupMs >= this.limits.fileMsMax
+    const hasEnded = this.#files.all.some(({ isEnded }) => isEnded)
+    if (hasEnded && this.#checkpointing === null) void this.#recovery.replayOffline({ isUrgent: false })
+    if (isOld || hasEnded) this.#startCheckpoint({ rolls: isOld })
+  }
+
+  /** Called when all logs are closed. The files that an offline log needs stay. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all([this.#recovery.replayOffline({ isUrgent: true }), this.#rolling])
+    while ((this.#writing ?? this.#checkpointing) !== null) await (this.#writing ?? this.#checkpointing)
+    this.#startCheckpoint({ rolls: true })
+    await this.#checkpointing
+  }
+
+  readonly #writeNext = (): void => {
+    this.#isScheduled = false
+    if (this.#writing !== null || this.#due.size === 0 || this.#mustWait()) return
+    this.#writing = this.#writeGroup().then(() => {
+      this.#writing = null
+      this.#writeNext()
+    })
+  }
+
+  /** Whether the groups are ahead of the checkpoint. Accounts for the time of the wait. */
+  #mustWait(): boolean {
+    const { clock, logger, directory, probes } = this.#options
+    const { bytes = 0, progress = 1 } = this.#checkpoint ?? {}
+    const isFull = bytes >= (this.limits.capacityBytes / 2) * (INITIAL_SHARE + (1 - INITIAL_SHARE) * progress)
+    if (this.#fullSinceMs !== null) this.fullMs.add(clock.monotonicMs() - this.#fullSinceMs)
+    this.#fullSinceMs = isFull ? clock.monotonicMs() : null
+    if (isFull) probes?.reach('journal.full')
+    if (isFull && this.#mayLog('full')) {
+      logger.warn(
+        'The journal is full, and producers wait for its checkpoint. Use a faster disk, more log directories or fewer active partitions',
+        { directory, bytes: this.bytes },
+      )
+    }
+    return isFull
+  }
+
+  async #writeGroup(): Promise<void> {
+    if (this.#current === null) await this.#roll()
+    const file = this.#options.probes?.buggify('journal.append-refused') ? null : this.#current
+    const logs: JournaledLog[] = []
+    for (const log of this.#due) {
+      if (this.#group.bytes >= GROUP_BYTES_MAX) break
+      this.#due.delete(log)
+      const logKey = log.joinGroup(file && this.#group)
+      if (logKey === null) continue
+      logs.push(log)
+      file!.logs.set(logKey, log)
+    }
+    if (file === null) return
+    const isDurable = logs.length === 0 || (await this.#commit(file))
+    for (const log of logs) log.groupEnded(isDurable)
+    const { fileBytesMax, capacityBytes } = this.limits
+    const bytesMax = fileBytesMax * Math.min(Math.max(1, file.logs.size / LOGS_PER_FILE), FILE_FACTOR_MAX)
+    const isLarge = file.bytes >= Math.min(bytesMax, (capacityBytes / 2) * INITIAL_SHARE)
+    if (isLarge && !file.isEnded) this.#startCheckpoint({ rolls: true })
+  }
+
+  /** Writes and fsyncs the group. Returns whether it is durable. */
+  async #commit(file: JournalFile): Promise<boolean> {
+    const { clock, disk, syncs, probes } = this.#options
+    try {
+      const group = this.#group.seal({ key: file.key, number: this.#recovery.nextGroup })
+      if (file.bytes === 0) this.#firstGroupMs = clock.monotonicMs()
+      file.bytes += group.length
+      if (this.#checkpoint !== null) this.#checkpoint.bytes += group.length
+      this.#zeros ??= Buffer.alloc(Math.max(2 * BLOCK_BYTES, this.limits.fileBytesMax * FILL_SHARE))
+      file.writer ??= new GroupWriter(disk.open(file.path), this.#zeros)
+      file.writer.write(group)
+      probes?.reach('journal.group-written')
+      await syncs.syncAtOnce(file.writer.file)
+      this.#recovery.nextGroup++
+      return true
+    } catch (error) {
+      this.#fail(error, file)
+      return false
+    } finally {
+      this.#group.clear()
+    }
+  }
+
+  /** Ends the current file, and begins the next one if the disk allows. Groups continue in the old file meanwhile. */
+  #roll(): Promise<void> {
+    this.#rolling ??= this.#createFile().then((next) => {
+      if (this.#current !== null) this.#current.isEnded = true
+      this.#current = next
+      this.#rolling = null
+    })
+    return this.#rolling
+  }
+
+  async #createFile(): Promise<JournalFile | null> {
+    if (!this.isOn || this.#options.clock.monotonicMs() < this.#retryMs) return null
+    try {
+      const file = await this.#files.create()
+      this.#options.probes?.reach('journal.file-begun')
+      return file
+    } catch (error) {
+      this.#fail(error, null)
+      return null
+    }
+  }
+
+  #startCheckpoint({ rolls }: { readonly rolls: boolean }): void {
+    if (this.#checkpointing !== null || !this.#recovery.isRead) return
+    const { clock } = this.#options
+    const startedMs = clock.monotonicMs()
+    this.#checkpoint = { bytes: 0, progress: 0 }
+    this.#checkpointing = this.#runCheckpoint(this.#checkpoint, rolls).then(() => {
+      this.#checkpointing = null
+      this.#checkpoint = null
+      if (rolls) this.checkpointMs = clock.monotonicMs() - startedMs
+      this.#writeNext()
+    })
+  }
+
+  async #runCheckpoint(checkpoint: Checkpoint, rolls: boolean): Promise<void> {
+    await (rolls ? this.#roll() : this.#rolling)
+    const ended = this.#files.all.filter(({ isEnded }) => isEnded)
+    // The group in flight may be the last one of these files.
+    await this.#writing
+    const logs = new Map(ended.flatMap((file) => [...file.logs]))
+    await forEachLog(logs.entries(), async ([logKey, log]) => {
+      await log?.flush()
+      if (log?.isOffline === false) for (const file of ended) file.logs.delete(logKey)
+      checkpoint.progress += 1 / logs.size
+      if (this.#fullSinceMs !== null) this.#writeNext()
+    })
+    this.#options.probes?.reach('journal.logs-flushed')
+    for (const file of ended) await this.#remove(file).catch((error) => this.#report(error))
+  }
+
+  async #remove(file: JournalFile): Promise<void> {
+    file.writer?.file.close()
+    await this.#files.removeUnneeded([file])
+  }
+
+  /** No group follows in `file`. The next `checkFiles` starts the checkpoint that removes it. */
+  #fail(error: unknown, file: JournalFile | null): void {
+    this.#report(error)
+    if (file !== null) file.isEnded = true
+    if (file === this.#current) this.#current = null
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#failedMs <= RETRY_BACKOFF_MS) this.#retryMs = nowMs + RETRY_BACKOFF_MS
+    this.#failedMs = nowMs
+  }
+
+  #report(error: unknown): void {
+    if (!(error instanceof DiskError)) throw error
+    const { logger, directory } = this.#options
+    this.failures.add()
+    if (!this.#mayLog('failure')) return
+    logger.warn(
+      'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which takes longer. The broker retries; check the disk',
+      { ...taskFields('journal'), directory, error },
+    )
+  }
+
+  #mayLog(topic: 'failure' | 'full'): boolean {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#loggedMs[topic] < LOG_INTERVAL_MS) return false
+    this.#loggedMs[topic] = nowMs
+    return true
+  }
+}
+
+function capacityOf({ disk, directory }: JournalOptions): number {
+  try {
+    const bytes = Math.floor(disk.space(directory).totalBytes * CAPACITY.share)
+    return Math.min(Math.max(bytes, CAPACITY.bytesMin), CAPACITY.bytesMax)
+  } catch (error) {
+    // Some file systems do not report their size.
+    ignoreDiskError(error)
+    return CAPACITY.bytesMax
+  }
+}

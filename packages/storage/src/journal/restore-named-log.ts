@@ -1,0 +1,162 @@
+/**
+ * Owns the replay of one log that a journal names: it finds the log, writes the entries, fsyncs, and reports what does not fit. After a
+ * crash an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy gets
+ * the entries, because any of them may be the one that stays.
+ */
+import { DiskError, type DiskFile } from '@ottla/base/disk'
+import { BATCH_OVERHEAD, batchCrc, batchLeaderEpoch, batchSize, checkCrc } from '@ottla/protocol/records'
+import { syncOrNote } from '../files/failed-sync-file.ts'
+import { fileName, LOG_SUFFIX, RECORDS_LOST_NAME } from '../files/file-names.ts'
+import { directoriesOfLog, type JournalFilesOptions } from './journal-files.ts'
+import type { Entry } from './journal-format.ts'
+
+/** Compared and written in one turn of the event loop. */
+const RUN_BYTES_MAX = 1024 * 1024
+
+export class LogReplay {
+  readonly logKey: string
+  /** The log cannot be opened until another replay succeeds. */
+  error: DiskError | null = null
+  /** The copies that were written to, by directory. None if the log is gone, or was truncated or compacted since. */
+  readonly copies = new Map<string, { misfit: Misfit | null; lastSegment: number }>()
+  readonly #segments = new Set<number>()
+  readonly #options: JournalFilesOptions
+
+  constructor(logKey: string, options: JournalFilesOptions) {
+    this.logKey = logKey
+    this.#options = options
+  }
+
+  get hasGap(): boolean {
+    return this.copies.values().some(({ misfit }) => misfit === 'gap')
+  }
+
+  /** The entries are in journal order, and follow those of the last call. */
+  async write(entries: readonly Entry[]): Promise<void> {
+    for (const [segment, own] of Map.groupBy(entries, (entry) => entry.segment)) {
+      this.#segments.add(segment)
+      await this.#using(segment, async (file, directory) => {
+        if (this.copies.get(directory)?.misfit) return
+        this.copies.set(directory, { misfit: await restoreSegment(file, own), lastSegment: segment })
+      })
+    }
+  }
+
+  /** Makes everything durable that was written. */
+  async finish(): Promise<void> {
+    const { disk, syncs, logger } = this.#options
+    for (const offset of this.#segments) {
+      await this.#using(offset, async (file, directory) => {
+        await syncOrNote(file, { disk, syncs, directory, offset })
+        if (this.copies.get(directory)?.misfit !== 'gap') return
+        disk.open(`${directory}/${RECORDS_LOST_NAME}`, { create: true }).close()
+        await syncs.syncNames(directory)
+      })
+    }
+    const { logKey: log, error } = this
+    if (error !== null)
+      return logger.warn('Cannot replay the journal into a log. The broker retries; check the disk', { log, error })
+    for (const [directory, { misfit }] of this.copies) {
+      if (misfit === 'gap') {
+        logger.error(
+          'A log lacks records that the journal does not have either. Without other replicas they are lost',
+          { directory },
+        )
+      } else if (misfit === 'diverged') {
+        logger.warn('A log was replaced by another history, so its journal entries are skipped. No action is needed', {
+          directory,
+        })
+      }
+    }
+  }
+
+  /** Skips a segment that retention has removed. The incarnation is checked in the same turn in which the files are opened. */
+  async #using(segment: number, use: (file: DiskFile, directory: string) => Promise<void>): Promise<void> {
+    if (this.error !== null) return
+    const { disk } = this.#options
+    const files = new Map<string, DiskFile>()
+    try {
+      for (const directory of directoriesOfLog(this.logKey, this.#options)) {
+        const path = `${directory}/${fileName(segment, LOG_SUFFIX)}`
+        if (disk.exists(path)) files.set(directory, disk.open(path))
+      }
+      for (const [directory, file] of files) await use(file, directory)
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+      this.error = error
+    } finally {
+      for (const file of files.values()) file.close()
+    }
+  }
+}
+
+/** Why entries were not written. `gap`: batches before them are missing. `diverged`: the file has other batches in their place. */
+type Misfit = 'gap' | 'diverged'
+
+/**
+ * Writes journal entries into one segment file. The file may have been replaced by a copy with another history, so an entry is
+ * written only after the batch that it followed, and never over a valid batch that differs.
+ * The entries are in journal order. Stops at the first one that does not fit. Does not fsync. Rejects with DiskError.
+ */
+async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promise<Misfit | null> {
+  for (const run of runsOf(entries)) {
+    const { position, previousBytes, previousCrc } = run[0]!
+    const previous = await read(file, position - previousBytes, BATCH_OVERHEAD)
+    if (previous.length < BATCH_OVERHEAD || position > file.size()) return 'gap'
+    if (batchSize(previous, 0) !== previousBytes || batchCrc(previous, 0) !== previousCrc) return 'gap'
+    const wanted = Buffer.concat(run.map(({ batches }) => batches))
+    const fits = await fittingBytes(file, position, wanted)
+    // Also where the file has them: after a failed fsync they may be in the page cache alone, marked as clean.
+    if (fits > 0) file.write(wanted.subarray(0, fits), position)
+    if (fits < wanted.length) return 'diverged'
+  }
+  return null
+}
+
+/** Joins adjacent entries: a busy log has one in each group, and a file is read and written faster at once. */
+function* runsOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
+  let run: Entry[] = []
+  for (const entry of entries) {
+    const continues = run.length > 0 && isNextOf(run.at(-1)!, entry)
+    if (run.length > 0 && (!continues || entry.position + entry.bytes - run[0]!.position > RUN_BYTES_MAX)) {
+      yield run
+      run = []
+    }
+    run.push(entry)
+  }
+  if (run.length > 0) yield run
+}
+
+function isNextOf(last: Entry, { position, previousBytes, previousCrc }: Entry): boolean {
+  const at = last.bytes - previousBytes
+  if (position !== last.position + last.bytes || at < 0) return false
+  return batchSize(last.batches, at) === previousBytes && batchCrc(last.batches, at) === previousCrc
+}
+
+/**
+ * How many of the bytes can be written: all, unless the file has a valid batch of other records where the first batch that differs would
+ * be written. A torn write leaves none, but it may leave a batch without the start of its header, which the checksum does not cover.
+ */
+async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): Promise<number> {
+  const found = await read(file, position, wanted.length + BATCH_OVERHEAD)
+  let at = 0
+  let end = batchSize(wanted, 0)
+  while (end <= found.length && found.compare(wanted, at, end, at, end) === 0) {
+    at = end
+    if (at === wanted.length) return at
+    end += batchSize(wanted, at)
+  }
+  if (found.length < at + BATCH_OVERHEAD) return wanted.length
+  const bytes = batchSize(found, at)
+  if (bytes < BATCH_OVERHEAD || position + at + bytes > file.size()) return wanted.length
+  const isSame = bytes === end - at && batchCrc(found, at) === batchCrc(wanted, at)
+  // The checksum does not cover the leader epoch either. A batch that a producer has retried has a later one.
+  if (isSame && batchLeaderEpoch(found, at) === batchLeaderEpoch(wanted, at)) return wanted.length
+  return checkCrc(await read(file, position + at, bytes), 0) ? at : wanted.length
+}
+
+/** Shorter where the file ends. */
+async function read(file: DiskFile, position: number, bytes: number): Promise<Buffer> {
+  const buffer = Buffer.allocUnsafe(bytes)
+  return buffer.subarray(0, await file.read(buffer, position))
+}

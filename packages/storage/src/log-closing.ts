@@ -1,0 +1,55 @@
+/** Owns the orderly close of a log: all files durable and as Kafka expects them, and a summary for the next start. */
+import type { LeaderEpochs } from './files/leader-epochs.ts'
+import type { LogSegments } from './log-segments.ts'
+import type { LogWriter } from './log-writer.ts'
+import type { LogProducers } from './producers/log-producers.ts'
+import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
+import type { LogSummary } from './recovery/log-summary.ts'
+import type { MarkWriter } from './recovery-checkpointer.ts'
+
+interface ClosingParts {
+  readonly writer: LogWriter
+  readonly segments: LogSegments
+  readonly producers: LogProducers
+  readonly marks: MarkWriter
+}
+
+/** Completes the indexes, writes a producer snapshot and syncs everything. An error takes the log offline. */
+export async function finishLog(
+  { writer, segments, producers, marks }: ClosingParts,
+  logEndOffset: number,
+): Promise<void> {
+  try {
+    for (const file of segments.active.seal()) writer.syncWithNextRound(file, () => file.close())
+    const isStored = producers.areAny || segments.active.bytes > UNSTORED_BYTES_MAX
+    if (isStored) {
+      const snapshot = producers.store(logEndOffset)
+      writer.syncWithNextRound(snapshot, () => snapshot.close())
+    }
+    writer.namesChanged()
+    writer.requireLeaderEpochs()
+    await writer.whenSynced()
+    // A crash may bring removed snapshots back. They are still correct.
+    if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
+    marks.writeAtClose()
+  } catch (error) {
+    writer.fail('close', error)
+  }
+}
+
+/** With this the next start need not read the files of the log. */
+export function summarizeLog(
+  { writer, segments, producers }: ClosingParts,
+  log: { readonly logStartOffset: number; readonly logEndOffset: number; readonly leaderEpochs: LeaderEpochs },
+): LogSummary {
+  const { logStartOffset, logEndOffset, leaderEpochs } = log
+  return {
+    logStartOffset,
+    logEndOffset,
+    hasProducers: producers.areAny,
+    leaderEpochs: { entries: leaderEpochs.entries, isDirty: leaderEpochs.isDirty },
+    segments: segments.summaries,
+    activeIndexes: segments.active.activeIndexes.end,
+    ...writer.journaling?.summary(segments.active),
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * Owns the options with which a log is opened: the ports and shared memory of its broker, and its last state.
+ */
+import type { Disk, SyncQueue } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock, Timers } from '@ottla/base/time'
+import type { DelayedRemovals } from './files/delayed-removals.ts'
+import type { Journal } from './journal/journal.ts'
+import type { LogSummary } from './recovery/log-summary.ts'
+import type { MarkRule } from './recovery/recovery-checkpoint.ts'
+import type { OpenSegments } from './segment/open-segments.ts'
+import type { LogSettings } from './settings.ts'
+import type { TailBudget } from './tail/tail-budget.ts'
+
+export interface LogOptions {
+  readonly disk: Disk
+  readonly directory: string
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly syncs: SyncQueue
+  readonly tail: TailBudget
+  readonly openSegments: OpenSegments
+  readonly removals: DelayedRemovals
+  readonly logger: Logger
+  readonly settings: LogSettings
+  /**
+   * The summary of its orderly close, if its files have not changed since. The log is then opened without reading them.
+   */
+  readonly remembered?: LogSummary | null
+  /** Called with the number of bytes that recovery has checked. */
+  readonly onChecked?: (bytes: number) => void
+  /** If false, recovery scans all batches behind the recovery point. */
+  readonly cleanShutdown: boolean
+  /** Records below this offset are durable. `LogDirectoryCheckpoints` has the rules for the owner. */
+  readonly recoveryPoint: number
+  readonly logStartOffset: number
+  /** The log is compacted below this offset, so gaps there are no damage. Default: 0. */
+  readonly compactedOffset?: number
+  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is copied from there on again. */
+  readonly lostSegment?: number | null
+  /** Another replica has the committed records, so recovery may truncate the log at any damaged batch. Default: false. */
+  readonly isReplicated?: boolean
+  /**
+   * Set if a write or sync failed when this process had the log open before: the synced offset at that time. A file in
+   * the directory usually says the same, unless it could not be written; see files/failed-sync-file.ts.
+   */
+  readonly rewriteFrom?: number | null
+  /** Of the log directory. Without it, the log syncs its own files. */
+  readonly journal?: Journal | null
+  /** Default: `DEFAULT_MARK_RULE`. */
+  readonly marks?: MarkRule
+}

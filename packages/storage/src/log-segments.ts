@@ -1,0 +1,362 @@
+/**
+ * Owns which segments one log has, their order, and which one is active. It changes the list together with the files: it begins,
+ * cuts, removes and replaces segments. log-changes.ts decides when, and segment-reads.ts reads from them. Only a removal takes longer
+ * in a log with more segments.
+ */
+import { assert, firstIndex } from '@ottla/base'
+import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
+import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compaction/segment-swap.ts'
+import type { DelayedRemovals } from './files/delayed-removals.ts'
+import { unsureDuring } from './files/failed-sync-file.ts'
+import type { LogWriter } from './log-writer.ts'
+import type { LogFiles } from './segment/log-files.ts'
+import { Segment, type SegmentSummary } from './segment/segment.ts'
+import type { AbortedTransaction } from './segment/transaction-index.ts'
+import { TransactionIndexes } from './segment/transaction-indexes.ts'
+import type { LogSettings } from './settings.ts'
+
+export interface LogSegmentsOptions {
+  readonly logFiles: LogFiles
+  readonly removals: DelayedRemovals
+  readonly writer: LogWriter
+  readonly settings: LogSettings
+}
+
+/** The segments for a compaction, and the state of the log that shows later whether they have changed. */
+export interface CompactionSources {
+  readonly sources: readonly SourceSegment[]
+  /** Where the last source ends. */
+  readonly endOffset: number
+  readonly truncations: number
+}
+
+export class LogSegments {
+  readonly transactions: TransactionIndexes
+  readonly #options: LogSegmentsOptions
+  #settings: LogSettings
+  /** Ascending, never empty; the last is active. */
+  readonly #segments: Segment[]
+  readonly #retired: RetiredSegments
+  #changes = 0
+  #truncations = 0
+  /** The bytes of all segments except the active one. */
+  #sealedBytes: number
+
+  constructor(options: LogSegmentsOptions, segments: Segment[]) {
+    assert(segments.length > 0, 'A log has an active segment')
+    this.#options = options
+    this.#settings = options.settings
+    this.#retired = new RetiredSegments(options.removals)
+    this.#segments = segments
+    this.transactions = new TransactionIndexes(options.logFiles)
+    this.#sealedBytes = sealedBytesOf(segments)
+    this.active.activate()
+  }
+
+  get active(): Segment {
+    return this.#segments[this.#segments.length - 1]!
+  }
+  get count(): number {
+    return this.#segments.length
+  }
+  get bytes(): number {
+    return this.#sealedBytes + this.active.bytes
+  }
+  get all(): readonly Segment[] {
+    return this.#segments
+  }
+  get summaries(): SegmentSummary[] {
+    return this.#segments.map((segment) => segment.summary)
+  }
+  /** How many truncations and replacements there were. A read that overlaps with one of them is repeated. */
+  get changes(): number {
+    return this.#changes
+  }
+  /** How often the log was truncated. */
+  get truncations(): number {
+    return this.#truncations
+  }
+
+  configure(settings: LogSettings): void {
+    this.#settings = settings
+  }
+
+  /** The last segment that begins at or before the offset; the first one if all begin behind it. */
+  holding(offset: number): Segment {
+    return this.#segments[this.#indexOf(offset)]!
+  }
+
+  /** Undefined for the active segment. */
+  after(segment: Segment): Segment | undefined {
+    return this.#segments[this.#indexOf(segment.baseOffset) + 1]
+  }
+
+  /** The segments from the one that contains `offset`. */
+  from(offset: number): Segment[] {
+    return this.#segments.slice(this.#indexOf(offset))
+  }
+
+  /** Whether a segment begins exactly at `offset`. */
+  beginsAt(offset: number): boolean {
+    return this.holding(offset).baseOffset === offset
+  }
+
+  /** Calls `run` with the segment loaded and pinned. */
+  async using<T>(segment: Segment, run: () => Promise<T>): Promise<T> {
+    const { openSegments } = this.#options.logFiles
+    await openSegments.acquire(segment, this.#settings.indexIntervalBytes)
+    try {
+      return await run()
+    } finally {
+      openSegments.release(segment)
+      this.#retired.sweep()
+    }
+  }
+
+  /** Seals the active segment and begins the next. The next round of syncing makes both durable. */
+  roll(baseOffset: number, nowMs: number): void {
+    const { logFiles, writer } = this.#options
+    const sealed = this.active
+    assert(sealed.writtenBytes === sealed.bytes, 'A sealed segment is written')
+    assert(baseOffset > sealed.baseOffset, 'Segments begin at growing offsets')
+    if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
+    else for (const file of sealed.seal()) writer.syncWithNextRound(file, () => file.close())
+    this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
+    this.#removeLater()
+    writer.namesChanged()
+    writer.requireLeaderEpochs()
+  }
+
+  /** A marker that was just appended aborts this transaction. Its entry becomes durable with the marker. Throws DiskError. */
+  noteAborted(aborted: AbortedTransaction): void {
+    const file = this.transactions.add(this.active, aborted)
+    this.#options.writer.syncWithNextRound(file, () => file.close())
+    this.#options.writer.namesChanged()
+  }
+
+  /** Removes all batches that end at or beyond `offset`, and returns the new end of the log. */
+  async truncateTo(offset: number): Promise<number> {
+    const { logFiles } = this.#options
+    this.#cut()
+    this.#truncations++
+    while (this.#segments.length > 1 && this.active.baseOffset >= offset) this.#retire(this.#segments.length - 1)
+    this.#removeLater()
+    await logFiles.syncNames()
+    const active = this.active
+    return this.using(active, async () => {
+      active.activate()
+      const truncate = (): Promise<void> => active.truncateTo(offset).then(() => logFiles.syncs.sync(active.file))
+      await unsureDuring(truncate, { disk: logFiles.disk, directory: logFiles.directory, offset })
+      this.#cut()
+      return (await active.readEnd()).endOffset
+    })
+  }
+
+  /** Removes all segments, durably, and begins a new one at `offset`. Until then readers find nothing. */
+  async replaceAll(offset: number, nowMs: number): Promise<void> {
+    const { logFiles } = this.#options
+    this.#cut()
+    this.#truncations++
+    for (const segment of this.#segments.toReversed()) {
+      segment.retire()
+      this.#retired.add(segment)
+    }
+    this.#removeLater()
+    await logFiles.syncNames()
+    this.#cut()
+    this.#segments.splice(0, this.#segments.length, Segment.create(logFiles, { baseOffset: offset, nowMs }))
+    this.#sealedBytes = 0
+  }
+
+  /** What was read before says nothing about the files. */
+  #cut(): void {
+    this.#changes++
+    this.transactions.forget()
+  }
+
+  /** Whether the oldest segment ends at or below `offset`. Never true for the active segment. */
+  isOldestBelow(offset: number): boolean {
+    return this.#segments.length > 1 && this.#segments[1]!.baseOffset <= offset
+  }
+
+  /** Removes the oldest segment. Durable when the directory is synced. Throws DiskError: see `Segment.retire`. */
+  removeOldest(): Segment {
+    const oldest = this.#segments[0]!
+    assert(oldest !== this.active, 'A log has an active segment')
+    this.#retire(0)
+    this.#removeLater()
+    return oldest
+  }
+
+  /** The sealed segments that end at or below `offset`, for a compaction. */
+  sealedBelow(offset: number): CompactionSources {
+    const ends = this.#segments.slice(1).map((segment) => segment.baseOffset)
+    const count = ends.filter((end) => end <= offset).length
+    const sources = this.#segments.slice(0, count).map(({ baseOffset, bytes }) => ({ baseOffset, bytes }))
+    return { sources, endOffset: ends[count - 1] ?? this.#segments[0]!.baseOffset, truncations: this.#truncations }
+  }
+
+  /** Whether the log was truncated since: the sources may be gone, or have other batches. */
+  isCutSince({ truncations }: CompactionSources): boolean {
+    return truncations !== this.#truncations
+  }
+
+  /**
+   * Replaces the sources of a cleaned segment, durably: see segment-swap.ts. New reads get the cleaned segment as soon as
+   * `onReplaced` is called, with its end offset. Resolves to false, and changes nothing, if the sources are not segments of the log
+   * any more. The caller neither truncates the log nor removes segments meanwhile. Rejects with DiskError.
+   */
+  async replace(
+    cleaned: CleanedSegment,
+    sources: CompactionSources,
+    onReplaced: (endOffset: number) => void,
+  ): Promise<boolean> {
+    const { logFiles } = this.#options
+    const first = this.#segments.findIndex(({ baseOffset }) => baseOffset === cleaned.baseOffset)
+    const old = this.#segments.slice(first, first + cleaned.sources.length)
+    const isThere = !this.isCutSince(sources) && first >= 0 && this.#areStill(old, cleaned.sources)
+    if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
+    await renameCleanedToSwap(logFiles, cleaned.baseOffset)
+    assert(this.#segments[first] === old[0], 'Only the end of the log changes meanwhile')
+    for (const _ of old) this.#retire(first)
+    const segment = Segment.swapped(logFiles, cleaned.baseOffset)
+    assert(segment.bytes === cleaned.bytes, 'The cleaned segment is whole')
+    segment.createdMs = old.at(-1)!.createdMs
+    this.#segments.splice(first, 0, segment)
+    this.#sealedBytes += segment.bytes
+    this.transactions.replaced(old, segment)
+    this.#changes++
+    onReplaced(this.#segments[first + 1]!.baseOffset)
+    await renameSwapToFinal(logFiles, segment)
+    this.#removeLater()
+    return true
+  }
+
+  #areStill(segments: readonly Segment[], sources: readonly SourceSegment[]): boolean {
+    if (segments.length !== sources.length || segments.includes(this.active)) return false
+    return segments.every(({ baseOffset, bytes }, index) => {
+      const source = sources[index]!
+      return baseOffset === source.baseOffset && bytes === source.bytes
+    })
+  }
+
+  /**
+   * Removes retired segments whose last user, for example a sync, has ended. Returns false if some are still in use.
+   */
+  removeOverdue(): boolean {
+    this.#retired.sweep()
+    return !this.#retired.areSomeOverdue
+  }
+
+  /** Closes each file when its last reader is done. The writer is closed already. */
+  close(): void {
+    for (const segment of this.#segments) segment.close()
+  }
+
+  /** The owner removes the whole directory, so no file is removed by its name. */
+  abandon(): void {
+    this.#retired.abandon()
+    this.close()
+  }
+
+  verify(logEndOffset: number): void {
+    for (const [index, segment] of this.#segments.entries()) {
+      segment.verify()
+      assert(segment.baseOffset <= logEndOffset, 'A segment begins inside the log')
+      assert(index === 0 || segment.baseOffset > this.#segments[index - 1]!.baseOffset, 'Segments are in order')
+    }
+    assert(this.#sealedBytes === sealedBytesOf(this.#segments), 'The bytes of sealed segments are counted')
+  }
+
+  #indexOf(offset: number): number {
+    const next = firstIndex((index) => this.#segments[index]!.baseOffset > offset, { to: this.#segments.length })
+    return Math.max(0, next - 1)
+  }
+
+  /** The segment becomes the active one. */
+  #begin(segment: Segment): void {
+    const last = this.#segments.at(-1)
+    if (last !== undefined) {
+      last.deactivate()
+      this.#sealedBytes += last.bytes
+    }
+    this.#segments.push(segment)
+  }
+
+  #retire(index: number): void {
+    const segment = this.#segments[index]!
+    segment.retire()
+    this.#segments.splice(index, 1)
+    // If the last segment is removed, the segment before it becomes the active one.
+    if (index < this.#segments.length) this.#sealedBytes -= segment.bytes
+    else this.#sealedBytes -= this.#segments.at(-1)?.bytes ?? 0
+    assert(this.#sealedBytes >= 0, 'Each sealed segment is counted once')
+    this.#retired.add(segment)
+    this.#options.writer.namesChanged()
+  }
+
+  #removeLater(): void {
+    this.#retired.removeAfter(this.#settings.fileDeleteDelayMs)
+  }
+}
+
+function sealedBytesOf(segments: readonly Segment[]): number {
+  return segments.slice(0, -1).reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+/**
+ * Owns the segments that have left a log until their files can be removed: after `file.delete.delay.ms`, or when the
+ * last reader is done if that is later. The files have their `.deleted` names already, so a start after a crash removes
+ * them.
+ */
+class RetiredSegments {
+  readonly #removals: DelayedRemovals
+  /** Their delay has not begun. */
+  #retired: Segment[] = []
+  /** Their delay is over, but a reader still uses them. */
+  #overdue: Segment[] = []
+  #isAbandoned = false
+
+  constructor(removals: DelayedRemovals) {
+    this.#removals = removals
+  }
+
+  add(segment: Segment): void {
+    assert(segment.isRetired, 'Only files that have left the log are removed')
+    this.#retired.push(segment)
+  }
+
+  /** Begins the delay of all segments that were added since the last call. */
+  removeAfter(delayMs: number): void {
+    if (this.#retired.length === 0) return
+    const retired = this.#retired
+    this.#retired = []
+    this.#removals.after(delayMs, () => {
+      if (this.#isAbandoned) return []
+      this.#overdue.push(...retired)
+      return this.#takeRemovable()
+    })
+  }
+
+  /** Removes overdue segments that no reader uses any more. */
+  sweep(): void {
+    if (this.#overdue.length > 0) this.#removals.remove(this.#takeRemovable())
+  }
+
+  /** Whether a reader keeps a segment beyond its delay. */
+  get areSomeOverdue(): boolean {
+    return this.#overdue.length > 0
+  }
+
+  /** The owner removes the whole directory. Its name may then belong to another log, so no file is removed by name. */
+  abandon(): void {
+    this.#isAbandoned = true
+    this.#overdue = []
+  }
+
+  #takeRemovable(): string[] {
+    const paths = this.#overdue.flatMap((segment) => segment.takeRemovable())
+    this.#overdue = this.#overdue.filter((segment) => segment.isPinned)
+    return paths
+  }
+}

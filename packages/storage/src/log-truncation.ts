@@ -1,0 +1,73 @@
+/**
+ * Owns truncating the segments of a log, and the state that is derived from their batches. Log waits for all syncs
+ * before. The caller appends nothing until the truncation has ended. Reads that overlap with it are repeated.
+ */
+import type { Clock } from '@ottla/base/time'
+import type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
+import type { LogSegments } from './log-segments.ts'
+import type { LogRange } from './log-state.ts'
+import type { LogProducers } from './producers/log-producers.ts'
+import { replayProducers } from './producers/replay-producers.ts'
+import { removeMark } from './recovery/recovery-checkpoint.ts'
+import type { LogFiles } from './segment/log-files.ts'
+
+export interface TruncatedParts {
+  readonly logFiles: LogFiles
+  readonly segments: LogSegments
+  readonly producers: LogProducers
+  readonly leaderEpochs: LeaderEpochs
+  readonly clock: Clock
+}
+
+/** Removes all batches that end at or beyond `offset`, durably. Returns the range that is left. */
+export async function cutLog(parts: TruncatedParts, offset: number, logStartOffset: number): Promise<LogRange> {
+  const { logFiles, segments, producers, leaderEpochs, clock } = parts
+  await forgetMark(logFiles)
+  const logEndOffset = await segments.truncateTo(offset)
+  // The cut removed the batch that holds the log's start. Recovery would also begin a new log there.
+  if (logEndOffset < logStartOffset) return restartLog(parts, logStartOffset)
+  leaderEpochs.truncateFromEnd(logEndOffset)
+  await leaderEpochs.save()
+  producers.snapshots.removeBeyond(logEndOffset)
+  await logFiles.syncNames()
+  const snapshotOffset = producers.goBackTo(logEndOffset)
+  const range = { offset: snapshotOffset, endOffset: logEndOffset, nowMs: clock.wallMs() }
+  for (const segment of segments.from(Math.max(snapshotOffset, logStartOffset))) {
+    await segments.using(segment, () => replayProducers(segment, range, producers.states))
+  }
+  return { logStartOffset, logEndOffset }
+}
+
+/** A crash may undo any removal of a name alone: recovery must not believe a mark of a segment behind a hole. */
+async function forgetMark(logFiles: LogFiles): Promise<void> {
+  if (removeMark(logFiles)) await logFiles.syncNames()
+}
+
+/** What a log knows of the records below its start, which an object store has. */
+export interface LogHistory {
+  readonly epochs: readonly EpochStart[]
+  /** A snapshot of the producers as of the log's start; null if they are not known. */
+  readonly producers: Buffer | null
+}
+
+/** Removes everything, durably. The log is then empty and continues at `offset`. */
+export async function restartLog(
+  { logFiles, segments, producers, leaderEpochs, clock }: TruncatedParts,
+  offset: number,
+  history: LogHistory | null = null,
+): Promise<LogRange> {
+  await forgetMark(logFiles)
+  producers.clear()
+  leaderEpochs.clear()
+  await leaderEpochs.save()
+  await segments.replaceAll(offset, clock.wallMs())
+  if (history !== null) {
+    // Last: old segments with these epochs would be recovered wrongly.
+    for (const { epoch, startOffset } of history.epochs) leaderEpochs.assign(epoch, startOffset)
+    const file = history.producers && producers.begin(history.producers, offset)
+    if (file !== null) await logFiles.syncs.sync(file).finally(() => file.close())
+    await leaderEpochs.save()
+  }
+  await logFiles.syncNames()
+  return { logStartOffset: offset, logEndOffset: offset }
+}

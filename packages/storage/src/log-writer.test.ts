@@ -1,0 +1,28 @@
+/** When a log syncs though nobody waits for it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LogFixture } from './testing/log-fixture.ts'
+
+test('flush.ms syncs batches that no caller waits for, and leaves no timer', async () => {
+  const fixture = new LogFixture({ settings: { flushMs: 500 } })
+  const log = await fixture.open()
+  fixture.append(log)
+  await fixture.time.run(499)
+  assert.equal(log.syncedOffset, 0)
+  await fixture.time.run(1)
+  assert.equal(log.syncedOffset, 1)
+  await fixture.finished(log[Symbol.asyncDispose]())
+  assert.equal(fixture.time.pendingTimers, 0)
+})
+
+test('batches written with write.caching are synced when it is switched off', async () => {
+  const fixture = new LogFixture({ settings: { writeCaching: true } })
+  const log = await fixture.open()
+  fixture.append(log)
+  await fixture.time.settle()
+  assert.equal(log.syncedOffset, 0)
+  log.configure({ ...log.settings, writeCaching: false })
+  await fixture.time.settle()
+  assert.equal(log.syncedOffset, 1)
+  await fixture.finished(log[Symbol.asyncDispose]())
+})

@@ -1,0 +1,503 @@
+/**
+ * Owns writing the batches of a log from the tail's memory to the file at the end of each turn, when a round of syncing
+ * begins, and the promises that wait for a write or a sync.
+ *
+ * Order of durability: a round of syncing makes the names in the directory, the leader epochs, sealed segments with
+ * their indexes and the active segment durable (unsynced-files.ts). Only then `syncedOffset` moves. At most one round
+ * runs at a time. Callers that want a sync meanwhile share the next round. A round with only a few new batches makes
+ * them durable in the journal of the log directory instead (journaled-rounds.ts). `settledOffset` says how far the log's
+ * own files are durable. The journal's checkpoint moves it by `flush`, beside the rounds.
+ *
+ * After a failed write or sync the content of the file is unknown, because the kernel may have dropped the pages. So
+ * the writer does not try again. All promises reject, and the log is offline until recovery opens it again.
+ */
+import { assert, type Deferred, deferred } from '@ottla/base'
+import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
+import type { Timer, Timers } from '@ottla/base/time'
+import { noteFailedSync } from './files/failed-sync-file.ts'
+import type { LeaderEpochs } from './files/leader-epochs.ts'
+import type { JournaledLog } from './journal/journal.ts'
+import type { GroupBuffer } from './journal/journal-format.ts'
+import type { JournaledRounds, RoundEnd } from './journaled-rounds.ts'
+import { isDiskFull, LogOfflineError } from './log-errors.ts'
+import type { LogState } from './log-state.ts'
+import type { Segment } from './segment/segment.ts'
+import type { LogSettings } from './settings.ts'
+import type { TailChunk } from './tail/tail-budget.ts'
+import { UnsyncedFiles } from './unsynced-files.ts'
+
+/** If one turn appends more than this, the writer does not wait for its end. */
+export const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
+/** The longest delay of a timer. A longer `flush.ms` means never. */
+const FLUSH_MS_MAX = 0x7fff_ffff
+
+export interface LogWriterOptions {
+  readonly disk: Disk
+  readonly directory: string
+  readonly timers: Timers
+  readonly syncs: SyncQueue
+  readonly state: LogState
+  readonly leaderEpochs: LeaderEpochs
+  readonly settings: LogSettings
+}
+
+/**
+ * Called before each round of syncing, when all batches are written. The returned function runs after a successful
+ * round.
+ */
+interface Marking {
+  begin(): (() => void) | null
+}
+
+/** Bytes of one chunk that one write copies to a segment. */
+interface PendingRange {
+  readonly segment: Segment
+  readonly chunk: TailChunk
+  readonly from: number
+  to: number
+}
+
+/** A round of syncing that has begun. */
+interface Round {
+  /** Null if no caller waits for it. */
+  readonly waiting: Deferred<void> | null
+  readonly mark: (() => void) | null
+  /** How far the round makes the log durable. */
+  offset: number
+  end: RoundEnd | null
+  /** It syncs the log's own files. */
+  isOwn: boolean
+}
+
+const DONE = Promise.resolve()
+
+export class LogWriter implements JournaledLog {
+  readonly #options: LogWriterOptions
+  readonly #state: LogState
+  #settings: LogSettings
+  #pending: PendingRange[] = []
+  #pendingBytes = 0
+  #isTurnAsked = false
+  #writtenOffset: number
+  #syncedOffset: number
+  #settledOffset: number
+  /** The next round syncs the log's own files. */
+  #isSettlingDue = false
+  #written: Deferred<void> | null = null
+  #isRoundDue = false
+  /** Null if no caller waits for the next round: a leader learns of each sync as the log's observer. */
+  #nextRound: Deferred<void> | null = null
+  readonly #unsynced: UnsyncedFiles
+  #round: Round | null = null
+  /** Resolves at the end of the running round; null if no caller of `idle` waits. */
+  #roundOver: Deferred<void> | null = null
+  #flushTimer: Timer | null = null
+  /** The fsync of `flush` that is in progress. */
+  #flushing: Promise<void> | null = null
+  /** The owner removes the log's directory, so no batch has to become durable. */
+  isAbandoned = false
+  /** Marks in the files how far they are written. */
+  marking: Marking | null = null
+  /** Null if there is no journal. */
+  journaling: JournaledRounds | null = null
+
+  constructor(options: LogWriterOptions) {
+    this.#options = options
+    this.#state = options.state
+    this.#settings = options.settings
+    this.#unsynced = new UnsyncedFiles(options)
+    this.#writtenOffset = options.state.logEndOffset
+    this.#syncedOffset = options.state.logEndOffset
+    this.#settledOffset = options.state.logEndOffset
+  }
+
+  /** The disk had no room. */
+  get isFull(): boolean {
+    return isDiskFull(this.#state.failure?.cause)
+  }
+  get writtenOffset(): number {
+    return this.#writtenOffset
+  }
+  get syncedOffset(): number {
+    return this.#syncedOffset
+  }
+  /** As `Log.settledOffset`. */
+  get settledOffset(): number {
+    return this.#settledOffset
+  }
+
+  get isFlushed(): boolean {
+    return this.#settledOffset === this.#syncedOffset || this.isAbandoned
+  }
+  get isOffline(): boolean {
+    return this.#state.failure !== null
+  }
+
+  configure(settings: LogSettings): void {
+    const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
+    this.#settings = settings
+    // Records that were acknowledged before a sync must become durable too, as the later ones.
+    if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
+  }
+
+  /** Adds the bytes that were just published at the end of a chunk to the next write. */
+  appended(segment: Segment, chunk: TailChunk, from: number): void {
+    const last = this.#pending.at(-1)
+    if (last !== undefined && last.chunk === chunk && last.segment === segment) {
+      assert(last.to === from, 'Ranges of a chunk are continued without a gap')
+      last.to = chunk.usedBytes
+    } else {
+      this.#pending.push({ segment, chunk, from, to: chunk.usedBytes })
+    }
+    this.#pendingBytes += chunk.usedBytes - from
+    this.journaling?.appended(segment, chunk.buffer, { from, to: chunk.usedBytes })
+    this.#askForTurn()
+    if (this.#pendingBytes > UNWRITTEN_BYTES_MAX) this.writeNow()
+  }
+
+  /** As `Log.whenWritten`. */
+  whenWritten(): Promise<void> {
+    if (this.#state.failure !== null) return quietRejection(this.#state.failure)
+    if (this.#written !== null) return this.#written.promise
+    if (this.#pending.length === 0) return this.#writtenAtOnce()
+    this.#written = quietDeferred()
+    return this.#written.promise
+  }
+
+  /** A new promise for each call, because callers remember whether they already wait for a promise. */
+  #writtenAtOnce(): Promise<void> {
+    return this.#isFlushDue ? this.whenSynced() : Promise.resolve()
+  }
+
+  /** As `Log.whenSynced`. */
+  whenSynced(): Promise<void> {
+    if (this.#state.failure !== null) return quietRejection(this.#state.failure)
+    this.startSync()
+    return this.#isRoundDue ? this.#whenNextRoundEnds() : DONE
+  }
+
+  /** As `Log.startSync`. */
+  startSync(): void {
+    if (this.#state.failure === null && !this.#isRoundDue && !this.#isSynced) this.#askForRound()
+  }
+
+  get #isSynced(): boolean {
+    if (this.#syncedOffset < this.#state.logEndOffset || this.#round !== null) return false
+    // The journal has the batches that the segments have not synced.
+    return this.#unsynced.isEmpty || this.#unsynced.areOnlySegments
+  }
+
+  /** As `whenSynced`, but all is durable in the log's own files. */
+  whenSettled(): Promise<void> {
+    if (this.#state.failure !== null) return quietRejection(this.#state.failure)
+    if (this.#isSynced && this.#unsynced.isEmpty && !this.#isRoundDue) return DONE
+    this.#isSettlingDue = true
+    this.#askForRound()
+    return this.#whenNextRoundEnds()
+  }
+
+  #askForRound(): void {
+    this.#isRoundDue = true
+    this.#askForTurn()
+  }
+
+  #whenNextRoundEnds(): Promise<void> {
+    this.#nextRound ??= quietDeferred()
+    return this.#nextRound.promise
+  }
+
+  /**
+   * Called before the log is truncated or compacted: no journal replay brings back the batches that it has now. Rejects with
+   * LogOfflineError.
+   */
+  async leaveJournal(): Promise<void> {
+    if (this.journaling === null) return
+    const incarnationFile = this.journaling.endIncarnation()
+    await this.whenSettled()
+    if (incarnationFile === null) return
+    try {
+      this.#state.throwIfFailed()
+      if (this.#options.disk.exists(incarnationFile)) this.#options.disk.remove(incarnationFile)
+    } catch (error) {
+      this.fail('change', error)
+    }
+    this.namesChanged()
+    await this.whenSynced()
+  }
+
+  /** The next round also syncs `file`, and then calls `synced`, also after a failure. */
+  syncWithNextRound(file: DiskFile, synced: () => void): void {
+    this.#unsynced.add({ file, synced })
+  }
+
+  /** The directory or its `partition.metadata` may be new: the next round makes both durable. */
+  ownerChanged(): void {
+    this.#unsynced.ownerChanged()
+  }
+
+  /** Names in the directory have changed: the next round makes them durable. */
+  namesChanged(): void {
+    this.#unsynced.namesChanged()
+  }
+
+  /** Recovery will no longer scan the batches appended so far: the next round must save their leader epochs. */
+  requireLeaderEpochs(): void {
+    this.#unsynced.requireLeaderEpochs()
+  }
+
+  /** Writes all batches that wait for the end of the turn. Does not throw: an error is in `failure`. */
+  writeNow(): void {
+    if (this.#state.failure !== null || this.#pending.length === 0) return
+    try {
+      for (const range of this.#pending) this.#write(range)
+    } catch (error) {
+      this.fail('write', error)
+      return
+    }
+    this.#pending = []
+    this.#pendingBytes = 0
+    this.#writtenOffset = this.#state.logEndOffset
+    this.#flushIfDue()
+    // The leader role waits for it (`whenWritten`): it answers `acks=1`, and wakes the followers.
+    this.#written?.resolve()
+    this.#written = null
+  }
+
+  /** Takes the log offline. */
+  fail(operation: string, cause: unknown): void {
+    if (this.#state.failure !== null) return
+    const { disk, directory } = this.#options
+    const failure = new LogOfflineError(`Cannot ${operation} "${directory}": the log is offline`, { cause })
+    this.#state.failure = failure
+    noteFailedSync(disk, directory, this.#settledOffset)
+    this.#flushTimer?.cancel()
+    this.#written?.reject(failure)
+    this.#nextRound?.reject(failure)
+    this.#written = null
+    this.#nextRound = null
+    this.#isRoundDue = false
+    this.#state.observer?.failed(failure)
+  }
+
+  /** The log was truncated, and all its batches are durable. */
+  truncated(): void {
+    assert(this.#pending.length === 0 && this.#round === null, 'Nothing is on its way to the disk')
+    this.#writtenOffset = this.#state.logEndOffset
+    this.#syncedOffset = this.#state.logEndOffset
+    this.#settledOffset = this.#state.logEndOffset
+    this.journaling?.truncated()
+  }
+
+  /** Resolves when no round of syncing runs any more, also after a failure. */
+  async idle(): Promise<void> {
+    while (this.#round !== null || this.#flushing !== null) await (this.#flushing ?? this.#whenRoundOver())
+    this.#cancelFlushTimer()
+  }
+
+  #whenRoundOver(): Promise<void> {
+    this.#roundOver ??= deferred()
+    return this.#roundOver.promise
+  }
+
+  /**
+   * Fsyncs the segment with the batches that only the journal has durably. Rounds of the journal continue meanwhile. Other fsyncs of the
+   * log do not, because the kernel reports a lost write to only one of them.
+   */
+  async flush(): Promise<void> {
+    const offset = this.#syncedOffset
+    while (this.#round?.isOwn && this.#settledOffset < offset) await this.#whenRoundOver()
+    if (this.#settledOffset >= offset || this.isFlushed || this.isOffline) return
+    this.#flushing ??= this.#flush(this.#syncedOffset).then(() => {
+      this.#flushing = null
+    })
+    await this.#flushing
+  }
+
+  async #flush(offset: number): Promise<void> {
+    try {
+      this.journaling!.checkIncarnation()
+      await this.#unsynced.syncSegment(this.journaling!.lastRound!.segment, this.#settledOffset)
+      if (!this.isOffline) this.#settledOffset = offset
+    } catch (error) {
+      this.fail('sync', error)
+    }
+  }
+
+  /** Ends writes and syncs, and rejects the promises that wait. Resolves when the writer uses no file any more. */
+  async close(): Promise<void> {
+    this.#state.failure ??= new LogOfflineError(`Cannot use "${this.#options.directory}": the log is closed`)
+    this.#written?.reject(this.#state.failure)
+    this.#nextRound?.reject(this.#state.failure)
+    this.#isRoundDue = false
+    this.#pending = []
+    this.#pendingBytes = 0
+    await this.idle()
+    for (const { synced } of this.#unsynced.take()) synced()
+  }
+
+  verify(): void {
+    assert(this.#settledOffset <= this.#syncedOffset, 'What is durable in the files is durable')
+    assert(this.#syncedOffset <= this.#writtenOffset, 'Only what is written is synced')
+    assert(this.#writtenOffset <= this.#state.logEndOffset, 'Only what is appended is written')
+    const pendingBytes = this.#pending.reduce((sum, { from, to }) => sum + to - from, 0)
+    assert(pendingBytes === this.#pendingBytes, 'The bytes that wait for a write are counted')
+  }
+
+  #askForTurn(): void {
+    if (this.#isTurnAsked) return
+    this.#isTurnAsked = true
+    this.#options.timers.endOfTurn(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isTurnAsked = false
+    this.writeNow()
+    this.#startRound()
+  }
+
+  #write({ segment, chunk, from, to }: PendingRange): void {
+    segment.write(chunk.buffer.subarray(from, to))
+    chunk.writtenBytes = to
+    if (!segment.unsynced) this.#unsynced.addSegment(segment)
+  }
+
+  /** By `flush.messages`. */
+  get #isFlushDue(): boolean {
+    return this.#writtenOffset - this.#syncedOffset >= this.#settings.flushMessages
+  }
+
+  /** `flush.messages` and `flush.ms`. */
+  #flushIfDue(): void {
+    if (this.#isFlushDue) {
+      this.#writtenWaitForSync()
+    } else if (this.#flushTimer === null && this.#settings.flushMs <= FLUSH_MS_MAX) {
+      this.#flushTimer = this.#options.timers.after(this.#settings.flushMs, () => {
+        this.#flushTimer = null
+        this.startSync()
+      })
+    }
+  }
+
+  #writtenWaitForSync(): void {
+    const waiting = this.#written
+    this.#written = null
+    const synced = this.whenSynced()
+    if (waiting !== null) void synced.then(waiting.resolve, waiting.reject)
+  }
+
+  #startRound(): void {
+    if (!this.#mayBeginRound()) return
+    if (!this.#fitsJournal()) void this.#syncFiles(this.#beginRound())
+    else if (this.#isSynced) this.#endRound(this.#beginRound())
+    else this.journaling!.journal.enqueue(this)
+  }
+
+  joinGroup(group: GroupBuffer | null): string | null {
+    if (!this.#mayBeginRound()) return null
+    const round = this.#beginRound()
+    try {
+      // The log may have changed while it waited for the group, and a recovery mark may have added files.
+      if (group === null) this.journaling!.journal.fallbacks.error.add()
+      else if (this.#fitsJournal()) return this.journaling!.addTo(group)
+    } catch (error) {
+      this.fail('read', error)
+    }
+    void this.#syncFiles(round)
+    return null
+  }
+
+  groupEnded(isDurable: boolean): void {
+    const round = this.#round!
+    if (isDurable) return this.#endRound(round)
+    this.journaling!.journal.fallbacks.error.add()
+    void this.#syncFiles(round)
+  }
+
+  /** A round may begin within a turn: what was appended since the last write is written first. */
+  #mayBeginRound(): boolean {
+    if (this.#round !== null || !this.#isRoundDue) return false
+    this.writeNow()
+    return !this.isOffline
+  }
+
+  #fitsJournal(): boolean {
+    if (this.journaling === null || this.#isSettlingDue || this.#settings.writeCaching) return false
+    return this.journaling.takes(this.#unsynced.onlySegment)
+  }
+
+  #beginRound(): Round {
+    const waiting = this.#nextRound
+    this.#nextRound = null
+    this.#isRoundDue = false
+    const end = this.journaling?.end() ?? null
+    this.#round = { waiting, mark: this.#beginMark(), offset: this.#writtenOffset, end, isOwn: false }
+    return this.#round
+  }
+
+  #beginMark(): (() => void) | null {
+    if (this.#state.failure !== null || this.marking === null) return null
+    try {
+      return this.marking.begin()
+    } catch (error) {
+      this.fail('write', error)
+      return null
+    }
+  }
+
+  async #syncFiles(round: Round): Promise<void> {
+    round.isOwn = true
+    if (this.#flushing !== null) await this.#flushing
+    // The round may have waited for a group or a flush. It covers all that was appended meanwhile.
+    this.writeNow()
+    if (this.isOffline) return this.#endRound(round)
+    round.offset = this.#writtenOffset
+    round.end = this.journaling?.end() ?? null
+    if (!this.#isRoundDue) this.#isSettlingDue = false
+    if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.namesChanged()
+    const files = this.#unsynced.take()
+    try {
+      await this.#unsynced.sync(files, this.#settledOffset)
+      if (this.#state.failure === null) round.mark?.()
+    } catch (error) {
+      this.fail('sync', error)
+    }
+    for (const { synced } of files) synced()
+    if (this.#state.failure === null) this.#settledOffset = round.offset
+    this.#endRound(round)
+  }
+
+  #endRound({ waiting, offset, end }: Round): void {
+    this.#round = null
+    this.#roundOver?.resolve()
+    this.#roundOver = null
+    if (this.#state.failure !== null) {
+      waiting?.reject(this.#state.failure)
+      return
+    }
+    if (this.journaling !== null) this.journaling.lastRound = end
+    assert(offset >= this.#syncedOffset, 'The synced offset never goes back')
+    this.#syncedOffset = offset
+    if (offset === this.#writtenOffset) this.#cancelFlushTimer()
+    waiting?.resolve()
+    this.#state.observer?.synced(offset)
+    this.#startRound()
+  }
+
+  #cancelFlushTimer(): void {
+    this.#flushTimer?.cancel()
+    this.#flushTimer = null
+  }
+}
+
+/** Its rejection may stay unhandled: the observer learns of every failure. */
+function quietRejection(error: LogOfflineError): Promise<void> {
+  const result = quietDeferred()
+  result.reject(error)
+  return result.promise
+}
+
+function quietDeferred(): Deferred<void> {
+  const result = deferred<void>()
+  result.promise.catch(() => {})
+  return result
+}

@@ -1,0 +1,533 @@
+/**
+ * Owns the log of one partition replica: appends to it, and joins its parts. These are tail/ (the newest batches in memory),
+ * log-writer.ts (writes and syncs), log-segments.ts (the files), producers/ and leader epochs (the state that follows from the
+ * batches), log-changes.ts (truncation, removal and replacement of segments), log-opening.ts and log-closing.ts. It knows no topics,
+ * no clients and no replicas.
+ *
+ * Offsets, always in this order: settledOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
+ *
+ * An append is synchronous and copies the batch into memory. All batches of one turn of the event loop are written to
+ * the file together, at the end of the turn. `whenWritten` and `whenSynced` wait for the file and for the disk. The
+ * caller must not append during a truncation.
+ */
+import { assert } from '@ottla/base'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import type { Clock } from '@ottla/base/time'
+import {
+  assignOffset,
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchLastOffsetDelta,
+  batchLeaderEpoch,
+  batchMaxTimestamp,
+  batchProducerId,
+  batchSize,
+  isControl,
+} from '@ottla/protocol/records'
+import type { LeaderEpochs } from './files/leader-epochs.ts'
+import { JournaledRounds } from './journaled-rounds.ts'
+import { LogChanges } from './log-changes.ts'
+import { finishLog, summarizeLog } from './log-closing.ts'
+import { CorruptLogError } from './log-errors.ts'
+import { type OpenedLog, openLog } from './log-opening.ts'
+import type { LogOptions } from './log-options.ts'
+import { type CompactionSources, LogSegments } from './log-segments.ts'
+import { type LogObserver, LogState } from './log-state.ts'
+import { LogWriter } from './log-writer.ts'
+import { LogProducers } from './producers/log-producers.ts'
+import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
+import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
+import type { LogSummary } from './recovery/log-summary.ts'
+import { DEFAULT_MARK_RULE } from './recovery/recovery-checkpoint.ts'
+import { MarkWriter } from './recovery-checkpointer.ts'
+import type { OwnSegment } from './retention.ts'
+import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
+import type { LogFiles } from './segment/log-files.ts'
+import { canHold, mustRoll } from './segment/roll-rule.ts'
+import type { IndexedBatch, Segment, SegmentTimestamps } from './segment/segment.ts'
+import type { LoadRecords, TimestampOffset } from './segment/timestamp-lookup.ts'
+import type { AbortedTransaction } from './segment/transaction-index.ts'
+import { SegmentReads } from './segment-reads.ts'
+import type { LogSettings } from './settings.ts'
+import { Tail } from './tail/tail.ts'
+import type { TailChunk } from './tail/tail-budget.ts'
+
+/** A segment is ended early only while the disk has more free space than this. */
+const ROLL_BYTES_MIN = 4 * 1024 * 1024
+
+export { LogOfflineError } from './log-errors.ts'
+export type { CompactionSources, LogObserver, LogOptions, LogSettings, ReadLease, ReadRequest, TimestampOffset }
+
+export class Log {
+  readonly directory: string
+  readonly leaderEpochs: LeaderEpochs
+  /** Truncates the log, and removes or replaces its segments. */
+  readonly changes: LogChanges
+  readonly #clock: Clock
+  readonly #logFiles: LogFiles
+  readonly #state: LogState
+  readonly #segments: LogSegments
+  readonly #reads: SegmentReads
+  readonly #writer: LogWriter
+  readonly #marks: MarkWriter
+  readonly #producers: LogProducers
+  readonly #tail: Tail
+  #settings: LogSettings
+  /** The name of the first segment may not be durable yet. */
+  #isUnnamed: boolean
+  #lastMarkerOffset = -1
+  #summary: LogSummary | null = null
+  /** The orderly close, once it has begun. */
+  #closing: Promise<void> | null = null
+
+  private constructor(options: LogOptions, parts: OpenedLog) {
+    const { logFiles, leaderEpochs } = parts
+    const { disk, directory, clock, timers, syncs, removals, settings } = options
+    this.directory = directory
+    this.#clock = clock
+    const state = new LogState(parts)
+    state.isTiered = settings.isTiered
+    const producers = new LogProducers(parts, { clock, settings })
+    const writer = new LogWriter({ disk, directory, timers, syncs, state, settings, leaderEpochs })
+    const segments = new LogSegments({ logFiles, removals, settings, writer }, parts.segments)
+    const tail = new Tail(options.tail)
+    if (options.journal?.isOn) {
+      const { journal, remembered } = options
+      const segment = segments.active
+      writer.journaling = new JournaledRounds({ ...remembered, journal, disk, directory, tail, segment })
+    }
+    this.#logFiles = logFiles
+    this.#state = state
+    this.#producers = producers
+    this.leaderEpochs = leaderEpochs
+    this.#writer = writer
+    this.#segments = segments
+    this.#reads = new SegmentReads(segments, logFiles.openSegments)
+    const rule = options.marks ?? DEFAULT_MARK_RULE
+    // One object for both, to save memory in each log.
+    const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
+    this.changes = new LogChanges(shared)
+    this.#marks = new MarkWriter(shared)
+    writer.marking = this.#marks
+    this.#tail = tail
+    this.#settings = settings
+    this.#isUnnamed = parts.named !== null
+    parts.named?.then(
+      () => {
+        this.#isUnnamed = false
+      },
+      (error) => writer.fail('create', error),
+    )
+    // A crash of the machine could still undo renames that the process made before it was killed.
+    if (parts.isRecovered) writer.namesChanged()
+    if (!parts.isOwnerDurable || this.bytes === 0) writer.ownerChanged()
+  }
+
+  /** Creates or recovers the log. All its records are then durable. Rejects with DiskError, CorruptLogError. */
+  static async open(options: LogOptions): Promise<Log> {
+    return new Log(options, await openLog(options))
+  }
+
+  /** From now on the log reports to its owner. If it has failed since it was opened, it reports that at once. */
+  observe(observer: LogObserver): void {
+    this.#state.observer = observer
+    if (this.#state.failure !== null) observer.failed(this.#state.failure)
+  }
+
+  /**
+   * Throws LogOfflineError if the snapshot is needed and cannot be read. Opening the log again then restores the state.
+   */
+  get producers(): ProducerStates {
+    try {
+      return this.#producers.states
+    } catch (error) {
+      this.#writer.fail('read the producers of', error)
+      throw this.#state.failure
+    }
+  }
+  /** As `ProducerStates.check`. A batch without a producer id does not load the state. Throws as `producers`. */
+  checkSequence(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
+    return batchProducerId(buffer, at) < 0 || batchBaseSequence(buffer, at) < 0
+      ? APPEND
+      : this.producers.check(buffer, at, nowMs)
+  }
+
+  /** For the next start. Null before the log is closed, and after a close that failed. */
+  get summary(): LogSummary | null {
+    return this.#summary
+  }
+  get logStartOffset(): number {
+    return this.#state.logStartOffset
+  }
+  /** The offset of the next batch. Batches below it may not be written yet. */
+  get logEndOffset(): number {
+    return this.#state.logEndOffset
+  }
+  /** All batches below this offset are in the files. */
+  get writtenOffset(): number {
+    return this.#writer.writtenOffset
+  }
+  /**
+   * Whether written batches count without an fsync: with `write.caching`, unless a transaction marker waits for one. A lost marker would
+   * block `read_committed` consumers indefinitely.
+   */
+  get isCaching(): boolean {
+    return this.#settings.writeCaching && this.#lastMarkerOffset < this.syncedOffset
+  }
+  /** All batches below this offset are durable. */
+  get syncedOffset(): number {
+    return this.#writer.syncedOffset
+  }
+  /** All batches below this offset are durable in the log's own files. The journal may have some more. */
+  get settledOffset(): number {
+    return this.#writer.settledOffset
+  }
+  /** A write or sync has failed. The log cannot be used until it is opened again. */
+  get isOffline(): boolean {
+    return this.#state.failure !== null
+  }
+  get bytes(): number {
+    return this.#segments.bytes
+  }
+  get activeBaseOffset(): number {
+    return this.#segments.active.baseOffset
+  }
+  get segmentCount(): number {
+    return this.#segments.count
+  }
+  /** The log has not failed, is not closed, and is not being truncated. */
+  get isUsable(): boolean {
+    return this.#state.isUsable
+  }
+  /** How often the log was truncated: its offsets may have other records since. */
+  get truncations(): number {
+    return this.#segments.truncations
+  }
+  /** For retention. Valid until the next call that changes the log. */
+  get retainedSegments(): readonly OwnSegment[] {
+    return this.#segments.all
+  }
+  get settings(): LogSettings {
+    return this.#settings
+  }
+  /**
+   * `partition.metadata` may be new. It becomes durable with the next record, or now if the log has any: after a power failure, these
+   * would otherwise pass for records of another topic of the same name. Rejects with LogOfflineError.
+   */
+  async settleOwner(): Promise<void> {
+    this.#writer.ownerChanged()
+    if (this.bytes > 0) await this.#writer.whenSynced()
+  }
+  /** For an owner that finds out that writes get lost, for example because the directory was deleted. */
+  takeOffline(cause: Error): void {
+    this.#writer.fail('use', cause)
+  }
+
+  configure(settings: LogSettings): void {
+    this.#settings = settings
+    this.#state.isTiered = settings.isTiered
+    this.#writer.configure(settings)
+    this.#segments.configure(settings)
+    this.#producers.configure(settings)
+  }
+
+  /**
+   * Appends the batch at `at` of `source` and returns its base offset. The caller has validated the batch and checked
+   * its sequence. It is written to the file at the end of the turn. Throws LogOfflineError.
+   */
+  append(source: Buffer, at: number, options: { leaderEpoch: number; appendTimeMs: number }): number {
+    const baseOffset = this.logEndOffset
+    const place = { baseOffset, nowMs: options.appendTimeMs }
+    const chunk = this.#put(source, at, place)
+    assignOffset(chunk.buffer, chunk.usedBytes, baseOffset, options.leaderEpoch)
+    this.#publish(chunk, place)
+    return baseOffset
+  }
+
+  /** As `append`, but the batch keeps the offset and epoch that the leader gave it. */
+  appendAsFollower(source: Buffer, at: number): void {
+    const baseOffset = batchBaseOffset(source, at)
+    assert(baseOffset >= this.logEndOffset, 'A replicated batch lies behind all that the log has')
+    const place = { baseOffset, nowMs: this.#clock.wallMs() }
+    this.#publish(this.#put(source, at, place), place)
+  }
+
+  /** Copies the batch behind the used bytes of a chunk. Begins a new segment first if the active one is full. */
+  #put(source: Buffer, at: number, place: { baseOffset: number; nowMs: number }): TailChunk {
+    this.#state.assertUsable()
+    const bytes = batchSize(source, at)
+    assert(at + bytes <= source.length, 'The batch is whole')
+    const batch: IndexedBatch = {
+      bytes,
+      lastOffset: place.baseOffset + batchLastOffsetDelta(source, at),
+      maxTimestamp: batchMaxTimestamp(source, at),
+    }
+    const { active } = this.#segments
+    // Where the indexes cannot hold the batch, the next segment cannot wait.
+    if (this.#isFullFor(batch, place.nowMs) && (this.#mayEndSegment() || !canHold(active, batch))) {
+      this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), place.nowMs)
+    }
+    const chunk = this.#tail.chunkFor(bytes)
+    source.copy(chunk.buffer, chunk.usedBytes, at, at + bytes)
+    this.#state.extendTo(batch.lastOffset + 1)
+    this.#segments.active.add(batch, this.#settings.indexIntervalBytes)
+    return chunk
+  }
+
+  #isFullFor(batch: IndexedBatch, nowMs: number): boolean {
+    try {
+      return mustRoll(this.#segments.active, batch, this.#settings, nowMs)
+    } catch (error) {
+      if (!(error instanceof CorruptLogError)) throw error
+      this.#writer.fail('append to', error)
+      throw this.#state.failure
+    }
+  }
+
+  /** Makes the batch behind the used bytes of the chunk visible to readers. */
+  #publish(chunk: TailChunk, { baseOffset, nowMs }: { baseOffset: number; nowMs: number }): void {
+    const from = chunk.usedBytes
+    this.leaderEpochs.assign(batchLeaderEpoch(chunk.buffer, from), baseOffset)
+    const isMarker = isControl(batchAttributes(chunk.buffer, from))
+    if (isMarker) this.#lastMarkerOffset = baseOffset
+    if (isMarker || batchProducerId(chunk.buffer, from) >= 0) {
+      const aborted = this.producers.applied(chunk.buffer, from, nowMs)
+      if (aborted !== null) this.#noteAborted(aborted)
+    }
+    chunk.publish(baseOffset, batchSize(chunk.buffer, from))
+    this.#writer.appended(this.#segments.active, chunk, from)
+  }
+
+  #noteAborted(aborted: AbortedTransaction): void {
+    try {
+      this.#segments.noteAborted(aborted)
+    } catch (error) {
+      this.#writer.fail('write the transaction index of', error)
+    }
+  }
+
+  /** Whether the disk has room for the indexes and the snapshot of the producers that end a segment. */
+  get canRoll(): boolean {
+    return this.isUsable && hasRoom(this.#logFiles.disk, this.directory)
+  }
+
+  /**
+   * Begins a new segment before the active one is full. Does nothing if that is empty, or if the disk is full: the log would go
+   * offline, though nobody writes to it. Throws LogOfflineError.
+   */
+  roll(): void {
+    this.#state.assertUsable()
+    if (this.#segments.active.bytes > 0 && this.#mayEndSegment() && this.canRoll)
+      this.#rollAt(this.logEndOffset, this.#clock.wallMs())
+  }
+
+  /**
+   * The name of the first segment has to be durable before there is a second one: after a crash, a log without its first segment
+   * would seem to start at its second. Until then the segment becomes larger than the settings say. This asks for the sync.
+   */
+  #mayEndSegment(): boolean {
+    if (this.#isUnnamed && this.syncedOffset === this.#segments.all[0]!.baseOffset) this.#writer.startSync()
+    else this.#isUnnamed = false
+    return !this.#isUnnamed
+  }
+
+  /** The sealed segment, its indexes and the snapshot become durable in the background. */
+  #rollAt(baseOffset: number, nowMs: number): void {
+    this.#state.isTouched = true
+    this.#writer.writeNow()
+    this.#state.throwIfFailed()
+    try {
+      const snapshot = this.#producers.store(baseOffset)
+      this.#writer.syncWithNextRound(snapshot, () => snapshot.close())
+      this.#segments.roll(baseOffset, nowMs)
+      this.#producers.snapshots.pruneAfterTake((base) => this.#segments.beginsAt(base))
+    } catch (error) {
+      this.#writer.fail('begin a segment of', error)
+      this.#state.throwIfFailed()
+    }
+    this.#writer.startSync()
+  }
+
+  /**
+   * Resolves when all batches that were appended before the call are in the files. The callers of a turn share a
+   * promise.
+   */
+  whenWritten(): Promise<void> {
+    return this.#writer.whenWritten()
+  }
+
+  /**
+   * Starts a sync, and resolves when all batches that were appended before the call are durable. Callers share syncs.
+   */
+  whenSynced(): Promise<void> {
+    return this.#writer.whenSynced()
+  }
+
+  /** As `whenSynced`, for a caller that learns of the sync by `observe`. */
+  startSync(): void {
+    this.#writer.startSync()
+  }
+
+  /**
+   * Whole batches from the one that contains `offset`, from memory if possible, else from a file. Returns batches of
+   * one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log.
+   * Returns an empty lease if there is nothing to read.
+   */
+  read(request: ReadRequest): ReadLease | Promise<ReadLease> {
+    this.#state.throwIfFailed()
+    const { offset } = request
+    assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'A read begins inside the log')
+    if (offset >= request.maxOffset || offset === this.logEndOffset) return EMPTY_LEASE
+    if (offset >= this.#tail.startOffset) {
+      const lease = this.#tail.read(request)
+      if (lease !== null) return lease
+      this.#writer.writeNow()
+      this.#state.throwIfFailed()
+    }
+    return this.#reads.read(request)
+  }
+
+  /**
+   * The first record with this timestamp or a larger one, or null. Decompresses the batch that holds it. `load` gets the records of a
+   * reference.
+   */
+  async offsetForTimestamp(timestamp: number, load?: LoadRecords): Promise<TimestampOffset | null> {
+    this.#writer.writeNow()
+    this.#state.assertUsable()
+    return this.#reads.offsetForTimestamp({ timestamp, startOffset: this.logStartOffset, load })
+  }
+
+  /** The first record with the largest timestamp; null if no record has a timestamp. */
+  async maxTimestampOffset(load?: LoadRecords): Promise<TimestampOffset | null> {
+    this.#writer.writeNow()
+    this.#state.assertUsable()
+    return this.#reads.maxTimestampOffset({ startOffset: this.logStartOffset, load })
+  }
+
+  /** The first and the largest timestamp of the segment that begins at `baseOffset`; −1 without a timestamp. */
+  segmentTimestamps(baseOffset: number): Promise<SegmentTimestamps> {
+    this.#state.assertUsable()
+    return this.#reads.timestampsOf(baseOffset)
+  }
+
+  /**
+   * Reads the retention time of the segment with this number in `retainedSegments`. Rejects with DiskError,
+   * CorruptLogError.
+   */
+  async learnRetentionTime(index: number): Promise<void> {
+    if (!this.changes.canShrink) this.#state.assertUsable()
+    await this.#reads.learnRetentionTime(index)
+  }
+
+  /**
+   * The aborted transactions that have records from `from` on and below `to`, for records that were read in this turn. A promise where
+   * a file has to be read. Null if the log was cut or compacted meanwhile: then the records have to be read again. Throws, or rejects
+   * with, LogOfflineError, DiskError and CorruptLogError.
+   */
+  abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
+    this.#state.throwIfFailed()
+    return this.#reads.abortedTransactions({ from, to })
+  }
+
+  /** Calls `run` with the segment that begins at `baseOffset`, loaded and pinned; null if there is none. */
+  async usingSegment<T>(
+    baseOffset: number,
+    run: (segment: Segment, logFiles: LogFiles) => Promise<T>,
+  ): Promise<T | null> {
+    this.#state.assertUsable()
+    const segment = this.#segments.holding(baseOffset)
+    if (segment.baseOffset !== baseOffset || segment.isRetired) return null
+    return this.#segments.using(segment, () => run(segment, this.#logFiles))
+  }
+
+  /** The segments below `offset` that can be compacted: sealed, durable, and below all open transactions. */
+  compactableBelow(offset: number): CompactionSources {
+    this.#state.assertUsable()
+    return this.#segments.sealedBelow(Math.min(offset, this.syncedOffset, this.producers.firstUnstableOffset))
+  }
+
+  /** Whether the log was truncated since, or is being truncated. */
+  isCutSince(sources: CompactionSources): boolean {
+    return this.changes.isTruncating || this.#segments.isCutSince(sources)
+  }
+
+  /** Everything below `highWatermark` is on all in-sync replicas. */
+  committed(highWatermark: number): void {
+    this.#producers.committed(highWatermark)
+  }
+
+  /**
+   * Everything below is in no transaction, or in one whose end lies below `highWatermark`. Producers that are not in memory
+   * count only where `isExact` is set: then they are read, which throws as `producers` does.
+   */
+  lastStableOffset(highWatermark: number, { isExact }: { isExact: boolean }): number {
+    if (!(isExact ? this.#producers.areAny : this.#producers.areInMemory)) return highWatermark
+    return Math.max(this.producers.lastStableOffset(highWatermark), Math.min(this.logStartOffset, highWatermark))
+  }
+
+  /** Each start of a client adds a producer, so old ones must expire: see `producer.id.expiration.ms`. */
+  forgetExpiredProducers(): void {
+    this.#producers.forgetExpired()
+  }
+
+  /** Checks the invariants of the log, for tests. Reads no file. O(batches and producers in memory, and index entries). */
+  verify(): void {
+    this.#state.verify()
+    this.#writer.verify()
+    this.#segments.verify(this.logEndOffset)
+    this.#tail.verify(this.logEndOffset)
+    this.leaderEpochs.verify()
+    this.#producers.verify(this.logEndOffset)
+  }
+
+  /** Closes a log whose owner removes its directory. Writes nothing more. */
+  async abandon(): Promise<void> {
+    this.#writer.isAbandoned = true
+    await this.#close()
+    this.#segments.abandon()
+  }
+
+  /**
+   * Makes everything durable, writes the indexes and a producer snapshot as Kafka expects them, and closes the log.
+   * Writes nothing if the log has not changed since it was opened.
+   */
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#closing ??= this.#finish()
+    return this.#closing
+  }
+
+  async #finish(): Promise<void> {
+    while (this.changes.isTruncating) await this.changes.ended()
+    if (this.#state.stage === 'closed') return
+    this.#state.enter('closing')
+    await this.changes.ended()
+    if (this.#state.stage !== 'closing') return
+    const parts = { writer: this.#writer, segments: this.#segments, producers: this.#producers, marks: this.#marks }
+    if (!this.isOffline && this.#state.isTouched) await finishLog(parts, this.logEndOffset)
+    const isLeft = this.isOffline || !this.#segments.removeOverdue()
+    if (!isLeft) this.#summary = summarizeLog(parts, this)
+    await this.#close()
+  }
+
+  async #close(): Promise<void> {
+    if (this.#state.stage === 'closed') return
+    this.#state.enter('closed')
+    this.#logFiles.isClosed = true
+    await this.#writer.close()
+    // Once this log uses no path any more, they may belong to another one.
+    await this.changes.ended()
+    this.#tail.clear()
+    this.#segments.close()
+  }
+}
+
+function hasRoom(disk: Disk, directory: string): boolean {
+  try {
+    return disk.space(directory).usableBytes >= ROLL_BYTES_MIN
+  } catch (error) {
+    // Some file systems do not tell.
+    if (error instanceof DiskError) return true
+    throw error
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Owns the producer state of one log (producer-state.ts): in memory, or only in a snapshot (producer-snapshots.ts)
+ * until it is needed. Most logs have no producers and need no memory for them.
+ */
+import type { DiskFile } from '@ottla/base/disk'
+import type { Clock } from '@ottla/base/time'
+import { CorruptLogError } from '../log-errors.ts'
+import type { LogFiles } from '../segment/log-files.ts'
+import type { LogSettings } from '../settings.ts'
+import type { ProducerSnapshots } from './producer-snapshots.ts'
+import { ProducerStates } from './producer-state.ts'
+
+/** What opening the log has found out about its producers. */
+interface KnownProducers {
+  readonly logFiles: LogFiles
+  readonly snapshots: ProducerSnapshots
+  readonly producers: ProducerStates | null
+  readonly areProducersStored: boolean
+  readonly logEndOffset: number
+}
+
+interface LogProducersOptions {
+  readonly clock: Clock
+  readonly settings: LogSettings
+}
+
+export class LogProducers {
+  readonly snapshots: ProducerSnapshots
+  readonly #logFiles: LogFiles
+  readonly #clock: Clock
+  #expirationMs: number
+  /** Null until it is needed. */
+  #states: ProducerStates | null
+  /** The offset of the snapshot that has the state if it is not in memory; null if the log has no producers. */
+  readonly #storedAt: number | null
+
+  constructor(known: KnownProducers, options: LogProducersOptions) {
+    this.snapshots = known.snapshots
+    this.#logFiles = known.logFiles
+    this.#clock = options.clock
+    this.#expirationMs = options.settings.producerIdExpirationMs
+    this.#states = known.producers
+    this.#storedAt = known.areProducersStored ? known.logEndOffset : null
+  }
+
+  configure({ producerIdExpirationMs }: LogSettings): void {
+    this.#expirationMs = producerIdExpirationMs
+    if (this.#states !== null) this.#states.expirationMs = producerIdExpirationMs
+  }
+
+  get areInMemory(): boolean {
+    return this.#states !== null
+  }
+
+  get countInMemory(): number {
+    return this.#states?.count ?? 0
+  }
+
+  get areAny(): boolean {
+    return this.#states === null ? this.#storedAt !== null : this.#states.count > 0
+  }
+
+  /** Throws DiskError or CorruptLogError if the snapshot is needed and cannot be read. */
+  get states(): ProducerStates {
+    this.#states ??= this.#read()
+    return this.#states
+  }
+
+  /** Only for state in memory: expired producers in a snapshot are dropped when it is read. */
+  forgetExpired(): void {
+    this.#states?.removeExpired(this.#clock.wallMs())
+  }
+
+  /** Everything below `highWatermark` is replicated. */
+  committed(highWatermark: number): void {
+    this.#states?.committed(highWatermark)
+  }
+
+  /** Writes a snapshot as of the log's end. The caller syncs the file and closes it. Throws as `states`. */
+  store(logEndOffset: number): DiskFile {
+    return this.snapshots.take(this.states, logEndOffset)
+  }
+
+  /**
+   * After a truncation: loads the newest snapshot at or below the new end. Returns the offset from which to replay
+   * batches.
+   */
+  goBackTo(logEndOffset: number): number {
+    const before = this.#states
+    this.#states = this.#none()
+    const storedAt = this.snapshots.load(this.#states, logEndOffset) ?? 0
+    if (before !== null) this.#states.takeEnded(before, storedAt)
+    return storedAt
+  }
+
+  /**
+   * For a log that begins empty at `offset`: takes over the producers of another log, and writes their snapshot. The caller syncs the
+   * file and closes it. Null if the bytes are no snapshot: then the log begins without producers. Throws DiskError.
+   */
+  begin(snapshot: Buffer, offset: number): DiskFile | null {
+    const states = this.#none()
+    if (!states.loadSnapshot(snapshot)) return null
+    this.#states = states
+    return this.snapshots.take(states, offset)
+  }
+
+  /** For a log that has no batches any more. */
+  clear(): void {
+    this.#states = this.#none()
+    this.snapshots.removeAll()
+  }
+
+  /** Only for state in memory. */
+  verify(logEndOffset: number): void {
+    this.#states?.verify(logEndOffset)
+  }
+
+  #read(): ProducerStates {
+    const states = this.#none()
+    const storedAt = this.#storedAt
+    if (storedAt === null) return states
+    const found = this.#logFiles.openSegments.whenShort(() => this.snapshots.load(states, storedAt))
+    if (found !== storedAt) throw new CorruptLogError(`No snapshot of producers as of ${storedAt} is whole`)
+    states.removeExpired(this.#clock.wallMs())
+    return states
+  }
+
+  #none(): ProducerStates {
+    return new ProducerStates(this.#expirationMs)
+  }
+}

@@ -1,0 +1,482 @@
+/**
+ * Owns the state of the idempotent and transactional producers of one log: the epoch, the last five batches and the
+ * open transaction of each. Pure: no disk, no clock. `check` decides whether a new batch may be appended. `applied`
+ * updates the state with a batch of the log; leaders, followers and recovery all call it, so the state depends only on
+ * the log.
+ *
+ * `<offset>.snapshot` holds the state as of that offset (producer-snapshots.ts owns the files):
+ *
+ * | offset | bytes | field                                                                              |
+ * | ------ | ----- | ---------------------------------------------------------------------------------- |
+ * | 0      | 2     | version = 1                                                                        |
+ * | 2      | 4     | CRC-32C of byte 6 to the end                                                       |
+ * | 6      | 4     | how many entries follow                                                            |
+ * | 10     | 46 ×  | producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4, timestamp 8,    |
+ * |        |       | coordinatorEpoch 4, currentTxnFirstOffset 8 (−1 none), each                         |
+ *
+ * Kafka writes one entry for each producer, with its last batch. So after a restart it rejects the retry of an earlier
+ * batch. Ottla writes an entry for each remembered batch, the oldest first; Kafka uses the last entry of a producer. A
+ * snapshot with a wrong version, size or checksum is ignored: recovery loads an older one and reads the log's batches.
+ */
+import { assert } from '@ottla/base'
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchLastOffsetDelta,
+  batchLastSequence,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSize,
+  crc32c,
+  isControl,
+  isLogAppendTime,
+  isMirrorEnd,
+  isTransactional,
+  readControlRecord,
+  readInt64,
+  writeInt64,
+} from '@ottla/protocol/records'
+import type { AbortedTransaction } from '../segment/transaction-index.ts'
+
+/** How many of a producer's batches are remembered: as many as a client may have in flight. */
+export const BATCHES_REMEMBERED_MAX = 5
+
+/**
+ * With more producers than this, those that are silent are forgotten earlier. A program that makes a producer for each record would
+ * otherwise fill the memory of the broker in a day.
+ */
+const PRODUCERS_MANY = 20_000
+/** How long a silent producer is remembered then, in ms: longer than clients send a batch again. */
+const SILENT_MS_MAX = 600_000
+
+const SNAPSHOT_VERSION = 1
+const CRC_AT = 2
+const COUNT_AT = 6
+const ENTRIES_AT = 10
+const ENTRY_BYTES = 46
+/** The number of sequence numbers: after 2147483647 comes 0. */
+const SEQUENCES = 0x8000_0000
+
+export type SequenceCheck =
+  | { readonly kind: 'append' }
+  | {
+      readonly kind: 'duplicate'
+      readonly baseOffset: number
+      readonly lastOffset: number
+      /** The batch's largest timestamp: with LogAppendTime, when it was appended. */
+      readonly appendTimeMs: number
+    }
+  | { readonly kind: 'error'; readonly error: 'OUT_OF_ORDER_SEQUENCE_NUMBER' | 'INVALID_PRODUCER_EPOCH' }
+
+export const APPEND: SequenceCheck = { kind: 'append' }
+const OUT_OF_ORDER: SequenceCheck = { kind: 'error', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER' }
+const INVALID_EPOCH: SequenceCheck = { kind: 'error', error: 'INVALID_PRODUCER_EPOCH' }
+
+interface RememberedBatch {
+  lastSequence: number
+  lastOffset: number
+  offsetDelta: number
+  timestampMs: number
+}
+
+/** For DescribeProducers; −1 in a field without a value. */
+export interface DescribedProducer {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly coordinatorEpoch: number
+  readonly lastSequence: number
+  readonly lastTimestampMs: number
+  readonly currentTxnFirstOffset: number
+}
+
+class ProducerState {
+  epoch: number
+  coordinatorEpoch = -1
+  currentTxnFirstOffset = -1
+  lastTimestampMs = -1
+  /** When its last batch was appended or replayed, by this broker's clock; −1: it is known from a snapshot alone. */
+  seenMs = -1
+  /** The oldest first. */
+  readonly batches: RememberedBatch[] = []
+
+  constructor(epoch: number) {
+    this.epoch = epoch
+  }
+
+  /**
+   * When the producer was last heard of. Records may have old timestamps, for example when a topic is copied from another cluster, or
+   * timestamps in the future. So the time of the append counts where it is known: otherwise the producer would expire at once, and
+   * its retries would be written twice, or it would never expire.
+   */
+  get newestMs(): number {
+    return this.seenMs >= 0 ? this.seenMs : this.lastTimestampMs
+  }
+
+  /** The remembered batch with exactly these sequence numbers. */
+  find(baseSequence: number, lastSequence: number): RememberedBatch | undefined {
+    return this.batches.find((known) => known.lastSequence === lastSequence && baseSequenceOf(known) === baseSequence)
+  }
+
+  remember(batch: RememberedBatch): void {
+    this.lastTimestampMs = batch.timestampMs
+    if (this.batches.length < BATCHES_REMEMBERED_MAX) {
+      this.batches.push(batch)
+      return
+    }
+    // The object of the oldest batch is used again, so that a busy producer creates no garbage.
+    const oldest = this.batches.shift()!
+    this.batches.push(Object.assign(oldest, batch))
+  }
+}
+
+/** What the log knows last of a producer. Compaction keeps the batch at `lastDataOffset`, even when it is empty. */
+export interface LastOfProducer {
+  /** −1: only a transaction marker is known. */
+  readonly lastDataOffset: number
+  readonly epoch: number
+}
+
+/** A transaction that has its marker: its records are stable once the marker is replicated. */
+interface EndedTransaction {
+  readonly firstOffset: number
+  readonly markerOffset: number
+}
+
+export class ProducerStates {
+  readonly #states = new Map<number, ProducerState>()
+  /** The first offset of each open transaction by producer id, in rising order. */
+  #open = new Map<number, number>()
+  /** Markers that may not be replicated yet, in rising order. */
+  #ended: EndedTransaction[] = []
+  /** With so many producers the silent ones are looked for, which is seldom enough to cost little for each producer. */
+  #countMax = PRODUCERS_MANY
+  /** `producer.id.expiration.ms`: how long a producer is remembered after its last batch. */
+  expirationMs: number
+
+  constructor(expirationMs: number) {
+    this.expirationMs = expirationMs
+  }
+
+  get count(): number {
+    return this.#states.size
+  }
+
+  /** The first offset of the oldest open transaction; Infinity if none is open. */
+  get firstUnstableOffset(): number {
+    for (const firstOffset of this.#open.values()) return firstOffset
+    return Number.POSITIVE_INFINITY
+  }
+
+  /** The first offset of the oldest transaction that was open at `offset`, which is not below the high watermark; Infinity if none was. */
+  firstOpenOffsetAt(offset: number): number {
+    const open = this.#ended.filter(({ markerOffset }) => markerOffset >= offset)
+    return open.reduce((first, { firstOffset }) => Math.min(first, firstOffset), this.firstUnstableOffset)
+  }
+
+  /** Transactions whose marker may not be replicated yet. */
+  get endingCount(): number {
+    return this.#ended.length
+  }
+
+  /** Everything below `highWatermark` is replicated. That never goes back but where the log is cut. */
+  committed(highWatermark: number): void {
+    const isAnyReplicated = this.#ended.length > 0 && this.#ended[0]!.markerOffset < highWatermark
+    if (isAnyReplicated) this.#ended = this.#ended.filter(({ markerOffset }) => markerOffset >= highWatermark)
+  }
+
+  /**
+   * Everything below belongs to no transaction, or to one whose end is replicated: what consumers read that want committed
+   * records alone.
+   */
+  lastStableOffset(highWatermark: number): number {
+    this.committed(highWatermark)
+    let offset = Math.min(highWatermark, this.firstUnstableOffset)
+    for (const { firstOffset } of this.#ended) offset = Math.min(offset, firstOffset)
+    return offset
+  }
+
+  /** Whether the producer has a transaction open, with whatever epoch. */
+  isInTransaction(producerId: number): boolean {
+    return this.#open.size > 0 && this.#open.has(producerId)
+  }
+
+  /** Whether the producer has a transaction open with this epoch. */
+  hasOpenTransaction(producerId: number, epoch: number): boolean {
+    return this.#open.has(producerId) && this.#states.get(producerId)?.epoch === epoch
+  }
+
+  /** The producer's epoch, and that of the coordinator of its last marker; −1 where they are not known. */
+  epochsOf(producerId: number): { readonly epoch: number; readonly coordinatorEpoch: number } {
+    const state = this.#states.get(producerId)
+    return { epoch: state?.epoch ?? -1, coordinatorEpoch: state?.coordinatorEpoch ?? -1 }
+  }
+
+  /** False for a producer that is unknown here, or whose present epoch is known from a transaction marker alone. */
+  remembersBatchesOf(producerId: number): boolean {
+    return (this.#states.get(producerId)?.batches.length ?? 0) > 0
+  }
+
+  /** The last state of each producer, which compaction must keep in the log. O(producers). */
+  lastOfEach(): Map<number, LastOfProducer> {
+    const last = new Map<number, LastOfProducer>()
+    for (const [producerId, { batches, epoch }] of this.#states) {
+      last.set(producerId, { lastDataOffset: batches.at(-1)?.lastOffset ?? -1, epoch })
+    }
+    return last
+  }
+
+  /** All producers, for DescribeProducers. O(producers). */
+  described(): DescribedProducer[] {
+    return Array.from(this.#states, ([producerId, state]) => ({
+      producerId,
+      producerEpoch: state.epoch,
+      coordinatorEpoch: state.coordinatorEpoch,
+      lastSequence: state.batches.at(-1)?.lastSequence ?? -1,
+      lastTimestampMs: state.lastTimestampMs,
+      currentTxnFirstOffset: state.currentTxnFirstOffset,
+    }))
+  }
+
+  /** Decides whether a batch from a client is appended, is a duplicate or is refused. Changes nothing. */
+  check(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
+    const state = this.#states.get(batchProducerId(buffer, at))
+    if (state === undefined || isSilent(state, nowMs, this.expirationMs)) return APPEND
+    const baseSequence = batchBaseSequence(buffer, at)
+    assert(baseSequence >= 0, 'A batch with a producer id has a sequence')
+    const epoch = batchProducerEpoch(buffer, at)
+    if (epoch < state.epoch) return INVALID_EPOCH
+    if (epoch > state.epoch) return baseSequence === 0 ? APPEND : OUT_OF_ORDER
+    const known = state.find(baseSequence, batchLastSequence(buffer, at))
+    if (known !== undefined) {
+      const { lastOffset, offsetDelta, timestampMs } = known
+      return { kind: 'duplicate', baseOffset: lastOffset - offsetDelta, lastOffset, appendTimeMs: timestampMs }
+    }
+    const last = state.batches.at(-1)
+    // This epoch is known only from a transaction marker: its first batch may have any sequence.
+    if (last === undefined) return APPEND
+    return baseSequence === (last.lastSequence + 1) % SEQUENCES ? APPEND : OUT_OF_ORDER
+  }
+
+  /**
+   * Updates the state with a batch of the log. A batch without a producer id changes nothing, unless it ends the copy of another
+   * cluster's log. Answers the transaction that the batch aborts, if that has records here.
+   */
+  applied(buffer: Buffer, at: number, nowMs: number): AbortedTransaction | null {
+    const producerId = batchProducerId(buffer, at)
+    if (producerId < 0) {
+      // What is known of the producers of another cluster says nothing about those of this one.
+      if (isControl(batchAttributes(buffer, at)) && isMirrorEnd(buffer.subarray(at, at + batchSize(buffer, at))))
+        this.#states.clear()
+      return null
+    }
+    if (this.#states.size >= this.#countMax) this.#forgetSilent(nowMs)
+    const state = this.#stateFor(producerId, batchProducerEpoch(buffer, at))
+    const attributes = batchAttributes(buffer, at)
+    // With LogAppendTime the batch contains the time of its append.
+    state.seenMs = isLogAppendTime(attributes) ? batchMaxTimestamp(buffer, at) : nowMs
+    if (isControl(attributes)) {
+      state.lastTimestampMs = batchMaxTimestamp(buffer, at)
+      return this.#marked(producerId, state, buffer.subarray(at, at + batchSize(buffer, at)))
+    }
+    const baseOffset = batchBaseOffset(buffer, at)
+    if (isTransactional(attributes) && state.currentTxnFirstOffset < 0) {
+      state.currentTxnFirstOffset = baseOffset
+      this.#open.set(producerId, baseOffset)
+    }
+    if (batchBaseSequence(buffer, at) < 0) return null
+    const offsetDelta = batchLastOffsetDelta(buffer, at)
+    state.remember({
+      lastSequence: batchLastSequence(buffer, at),
+      lastOffset: baseOffset + offsetDelta,
+      offsetDelta,
+      timestampMs: batchMaxTimestamp(buffer, at),
+    })
+    return null
+  }
+
+  /** A marker ends the producer's transaction, if it has one here. An empty batch is what compaction has left of one. */
+  #marked(producerId: number, state: ProducerState, batch: Buffer): AbortedTransaction | null {
+    const firstOffset = state.currentTxnFirstOffset
+    state.currentTxnFirstOffset = -1
+    this.#open.delete(producerId)
+    if (batchRecordCount(batch, 0) === 0) return null
+    const marker = readControlRecord(batch)
+    if (marker.kind !== 'end-transaction') return null
+    state.coordinatorEpoch = marker.coordinatorEpoch
+    if (firstOffset < 0) return null
+    this.#ended.push({ firstOffset, markerOffset: marker.offset })
+    if (marker.commit) return null
+    const lastStableOffset = Math.min(this.firstUnstableOffset, marker.offset + 1)
+    return { producerId, firstOffset, lastOffset: marker.offset, lastStableOffset }
+  }
+
+  /** Takes over the ended transactions whose marker lies below `offset` from the state before a truncation. Snapshots lack them. */
+  takeEnded(before: ProducerStates, offset: number): void {
+    this.#ended = before.#ended.filter(({ markerOffset }) => markerOffset < offset)
+  }
+
+  /** Forgets producers whose last batch is too old, unless they have an open transaction. */
+  removeExpired(nowMs: number): void {
+    this.#removeSilent(nowMs, this.expirationMs)
+  }
+
+  #forgetSilent(nowMs: number): void {
+    this.#removeSilent(nowMs, Math.min(this.expirationMs, SILENT_MS_MAX))
+    this.#countMax = Math.max(PRODUCERS_MANY, 2 * this.#states.size)
+  }
+
+  #removeSilent(nowMs: number, silentMs: number): void {
+    for (const [producerId, state] of this.#states) {
+      // A snapshot may have the timestamp of a record instead of the time of its append.
+      if (state.newestMs > nowMs) state.seenMs = nowMs
+      if (isSilent(state, nowMs, silentMs)) this.#states.delete(producerId)
+    }
+  }
+
+  clear(): void {
+    this.#states.clear()
+    this.#open.clear()
+    this.#ended = []
+  }
+
+  toSnapshot(): Buffer {
+    let entries = 0
+    for (const { batches } of this.#states.values()) entries += Math.max(1, batches.length)
+    const bytes = Buffer.alloc(ENTRIES_AT + entries * ENTRY_BYTES)
+    bytes.writeInt16BE(SNAPSHOT_VERSION, 0)
+    bytes.writeInt32BE(entries, COUNT_AT)
+    let at = ENTRIES_AT
+    for (const [producerId, state] of this.#states) {
+      for (let i = 0; i < Math.max(1, state.batches.length); i++) {
+        writeEntry(bytes, at, { producerId, state, batch: state.batches[i] })
+        at += ENTRY_BYTES
+      }
+    }
+    bytes.writeUInt32BE(crc32c(bytes, COUNT_AT), CRC_AT)
+    return bytes
+  }
+
+  /** Replaces the state by that of a snapshot. Returns false, and changes nothing, if the snapshot is not valid. */
+  loadSnapshot(bytes: Buffer): boolean {
+    if (!isSnapshot(bytes)) return false
+    this.clear()
+    for (const stored of storedProducers(bytes)) this.#take(stored)
+    const open = [...this.#states].filter(([, { currentTxnFirstOffset }]) => currentTxnFirstOffset >= 0)
+    const firstOffsets = open.map(([producerId, state]): [number, number] => [producerId, state.currentTxnFirstOffset])
+    this.#open = new Map(firstOffsets.sort(([, left], [, right]) => left - right))
+    return true
+  }
+
+  /** Asserts that each producer's batches follow one another and end before the log does, and that transactions are in order. */
+  verify(logEndOffset: number): void {
+    let lastFirstOffset = -1
+    for (const [producerId, firstOffset] of this.#open) {
+      const isKnown = this.#states.get(producerId)?.currentTxnFirstOffset === firstOffset
+      assert(isKnown && firstOffset > lastFirstOffset, 'Open transactions are in the order of the log')
+      lastFirstOffset = firstOffset
+    }
+    for (const { firstOffset, markerOffset } of this.#ended) {
+      assert(firstOffset < markerOffset && markerOffset < logEndOffset, 'A transaction ends behind its first record')
+    }
+    for (const { batches, currentTxnFirstOffset } of this.#states.values()) {
+      assert(batches.length <= BATCHES_REMEMBERED_MAX, 'Few batches are remembered')
+      assert(currentTxnFirstOffset < logEndOffset, 'An open transaction began in the log')
+      let lastOffset = -1
+      for (const batch of batches) {
+        assert(batch.lastOffset - batch.offsetDelta > lastOffset, 'Batches of a producer are in order')
+        lastOffset = batch.lastOffset
+      }
+      assert(lastOffset < logEndOffset, 'Only batches of the log are remembered')
+    }
+  }
+
+  #stateFor(producerId: number, epoch: number): ProducerState {
+    let state = this.#states.get(producerId)
+    if (state === undefined) {
+      state = new ProducerState(epoch)
+      this.#states.set(producerId, state)
+    } else if (state.epoch !== epoch) {
+      state.epoch = epoch
+      state.batches.length = 0
+    }
+    return state
+  }
+
+  #take(stored: StoredProducer): void {
+    const { lastSequence, lastOffset, offsetDelta, timestampMs } = stored
+    const state = this.#stateFor(stored.producerId, stored.producerEpoch)
+    state.coordinatorEpoch = stored.coordinatorEpoch
+    state.currentTxnFirstOffset = stored.currentTxnFirstOffset
+    state.lastTimestampMs = timestampMs
+    if (lastSequence >= 0) state.remember({ lastSequence, lastOffset, offsetDelta, timestampMs })
+  }
+}
+
+function isSilent({ currentTxnFirstOffset, newestMs }: ProducerState, nowMs: number, silentMs: number): boolean {
+  return currentTxnFirstOffset < 0 && nowMs - newestMs >= silentMs
+}
+
+/** An entry of a snapshot. */
+export interface StoredProducer {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly coordinatorEpoch: number
+  readonly currentTxnFirstOffset: number
+  /** Negative if only a transaction marker is known. */
+  readonly lastSequence: number
+  readonly lastOffset: number
+  readonly offsetDelta: number
+  readonly timestampMs: number
+}
+
+/** The entries of a snapshot; the complete ones if `isSnapshot` refuses it. */
+export function* storedProducers(bytes: Buffer): Generator<StoredProducer> {
+  for (let at = ENTRIES_AT; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES) {
+    yield {
+      producerId: readInt64(bytes, at),
+      producerEpoch: bytes.readInt16BE(at + 8),
+      coordinatorEpoch: bytes.readInt32BE(at + 34),
+      currentTxnFirstOffset: readInt64(bytes, at + 38),
+      lastSequence: bytes.readInt32BE(at + 10),
+      lastOffset: readInt64(bytes, at + 14),
+      offsetDelta: bytes.readInt32BE(at + 22),
+      timestampMs: readInt64(bytes, at + 26),
+    }
+  }
+}
+
+interface SnapshotEntry {
+  readonly producerId: number
+  readonly state: ProducerState
+  /** Undefined if only a transaction marker is known. */
+  readonly batch: RememberedBatch | undefined
+}
+
+function writeEntry(bytes: Buffer, at: number, { producerId, state, batch }: SnapshotEntry): void {
+  // The time of a marker or of the append may be later than the timestamps of the last batch. The latest one counts, so
+  // that the producer does not expire too early after a restart.
+  const timestampMs =
+    batch === state.batches.at(-1) ? Math.max(state.lastTimestampMs, state.seenMs) : batch!.timestampMs
+  writeInt64(bytes, producerId, at)
+  bytes.writeInt16BE(state.epoch, at + 8)
+  bytes.writeInt32BE(batch?.lastSequence ?? -1, at + 10)
+  writeInt64(bytes, batch?.lastOffset ?? -1, at + 14)
+  bytes.writeInt32BE(batch?.offsetDelta ?? 0, at + 22)
+  writeInt64(bytes, timestampMs, at + 26)
+  bytes.writeInt32BE(state.coordinatorEpoch, at + 34)
+  writeInt64(bytes, state.currentTxnFirstOffset, at + 38)
+}
+
+/** Whether version, size and checksum are right. */
+export function isSnapshot(bytes: Buffer): boolean {
+  if (bytes.length < ENTRIES_AT || bytes.readInt16BE(0) !== SNAPSHOT_VERSION) return false
+  if (bytes.length !== ENTRIES_AT + bytes.readInt32BE(COUNT_AT) * ENTRY_BYTES) return false
+  return bytes.readUInt32BE(CRC_AT) === crc32c(bytes, COUNT_AT)
+}
+
+function baseSequenceOf(batch: RememberedBatch): number {
+  return (batch.lastSequence - batch.offsetDelta + SEQUENCES) % SEQUENCES
+}

@@ -1,0 +1,18 @@
+/** Owns rebuilding the state of the producers from a segment's batches. Only headers are read. */
+import { batchBaseOffset } from '@ottla/protocol/records'
+import type { Segment } from '../segment/segment.ts'
+import type { ProducerStates } from './producer-state.ts'
+
+/** Applies the segment's batches that lie in [offset, endOffset) to the state of the producers. */
+export async function replayProducers(
+  segment: Segment,
+  range: { readonly offset: number; readonly endOffset: number; readonly nowMs: number },
+  producers: ProducerStates,
+): Promise<void> {
+  const from = segment.hasIndexes ? segment.offsetIndex.lookup(range.offset) : 0
+  await segment.scan({ from, to: segment.writtenBytes, depth: 'headers' }, (buffer, at) => {
+    if (batchBaseOffset(buffer, at) >= range.endOffset) return false
+    if (batchBaseOffset(buffer, at) >= range.offset) producers.applied(buffer, at, range.nowMs)
+    return true
+  })
+}

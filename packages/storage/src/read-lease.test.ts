@@ -1,0 +1,39 @@
+/** Clients never get the end of a mirror's copy, and reads that cannot contain one are not searched. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { batchesIn, batchRecordCount, buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records'
+import { forClients } from './read-lease.ts'
+import { testBatch } from './testing/log-fixture.ts'
+
+const LEADER_EPOCH_AT = 12
+const END = buildMirrorEndBatch({ topicId: 'id', timestampMs: 1 })
+const ABORT = buildEndTransactionBatch({
+  commit: false,
+  producerId: 1,
+  producerEpoch: 0,
+  coordinatorEpoch: 0,
+  timestampMs: 1,
+})
+
+function inEpoch(epoch: number, ...batches: Buffer[]): Buffer {
+  const copies = batches.map((batch) => Buffer.from(batch))
+  for (const copy of copies) copy.writeInt32BE(epoch, LEADER_EPOCH_AT)
+  return Buffer.concat(copies)
+}
+
+function recordCounts(...parts: Buffer[]): number[] {
+  const bytes = Buffer.concat(parts).length
+  const lease = forClients({ parts, bytes, isCounted: true, epochMax: 7, release: () => {} })
+  return Array.from(batchesIn(Buffer.concat(lease.parts)), (batch) => batchRecordCount(batch, 0))
+}
+
+test('the end of a copy is emptied after copied records, after abort markers, and at the start of a read', () => {
+  assert.deepEqual(recordCounts(inEpoch(0, testBatch()), inEpoch(7, ABORT, END, testBatch())), [1, 1, 0, 1])
+  assert.deepEqual(recordCounts(inEpoch(7, ABORT), inEpoch(7, ABORT, END)), [1, 1, 0])
+  assert.deepEqual(recordCounts(inEpoch(7, END, testBatch())), [0, 1])
+})
+
+test('the search ends at the first records of the last leader epoch', () => {
+  // No log has this order. It shows which batches are looked at.
+  assert.deepEqual(recordCounts(inEpoch(7, ABORT, testBatch(), END)), [1, 1, 1])
+})

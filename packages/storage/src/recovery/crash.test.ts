@@ -1,0 +1,293 @@
+/** Stops the machine at every kind of moment and asserts what a log promises about what is there afterwards. */
+import assert from 'node:assert/strict'
+import { basename, dirname } from 'node:path'
+import { test } from 'node:test'
+import { type Random, seededRandom } from '@ottla/base'
+import { SyncQueue } from '@ottla/base/disk'
+import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { batchBaseOffset, batchCrc, batchLastOffset, batchProducerId } from '@ottla/protocol/records'
+import { Journal } from '../journal/journal.ts'
+import type { Log } from '../log.ts'
+import { DIRECTORY, LogFixture, NOW_MS, readBatches, type TestBatch, testBatch } from '../testing/log-fixture.ts'
+import { ProcessDisk } from '../testing/process-disk.ts'
+import type { LogSummary } from './log-summary.ts'
+
+const SEEDS = 500
+const STEPS_MAX = 60
+const PRODUCERS = 3
+/** So small that it turns to a new file often. */
+const JOURNAL_FILE_BYTES_MAX = 3 * 4096
+/** So small that some rounds of syncing have more. */
+const JOURNAL_RANGE_BYTES_MAX = 250
+
+const NEIGHBOUR = `${dirname(DIRECTORY)}/u-0`
+const NEIGHBOUR_SEGMENT = `${NEIGHBOUR}/00000000000000000000.log`
+const NEIGHBOUR_BATCH = testBatch()
+
+/** What the test knows: the model of one log, through any number of lives. */
+class Model {
+  readonly random: Random
+  /** The batches of the current history, by base offset, as they were appended. */
+  batches: Buffer[] = []
+  logEndOffset = 0
+  logStartOffset = 0
+  /** The start in the checkpoint: retention moves the log's start without it. */
+  savedStartOffset = 0
+  syncedOffset = 0
+  recoveryPoint = 0
+  leaderEpoch = 0
+  /** Set while an operation runs of which the outcome is unknown after a crash. */
+  truncatingTo: number | null = null
+  readonly nextSequence = new Map<number, number>()
+  cleanShutdown = false
+  /** With it the next process may open the log without reading its files. */
+  summary: LogSummary | null = null
+  /** The next process is of a version that leaves the files of a journal as they are. */
+  knowsNoJournal = false
+  /** Since the last power failure no process has opened the log: records may be in the journal alone. */
+  needsJournal = false
+
+  constructor(seed: number) {
+    this.random = seededRandom(seed)
+  }
+
+  get settings() {
+    return { segmentBytes: 600, indexIntervalBytes: 100, segmentIndexBytes: 120, fileDeleteDelayMs: 100 }
+  }
+}
+
+function nextBatch(model: Model): TestBatch {
+  const producerId = model.random.below(PRODUCERS + 1) - 1
+  const count = 1 + model.random.below(4)
+  const valueBytes = model.random.below(model.random.below(20) === 0 ? 3000 : 80)
+  const timestampsMs = Array.from({ length: count }, () => NOW_MS + model.random.below(10_000))
+  const plain = { count, valueBytes, timestampsMs, leaderEpoch: model.leaderEpoch, baseOffset: model.logEndOffset }
+  if (producerId < 0) return plain
+  const baseSequence = model.nextSequence.get(producerId) ?? 0
+  model.nextSequence.set(producerId, baseSequence + count)
+  return { ...plain, producerId, producerEpoch: 0, baseSequence }
+}
+
+function append(log: Log, model: Model): void {
+  // Another leader begins, which has the same records.
+  if (model.random.below(10) === 0) model.leaderEpoch++
+  const batch = testBatch(nextBatch(model))
+  model.batches.push(batch)
+  model.logEndOffset = batchLastOffset(batch, 0) + 1
+  log.append(batch, 0, { leaderEpoch: model.leaderEpoch, appendTimeMs: NOW_MS })
+}
+
+async function sync(log: Log, model: Model, fixture: LogFixture): Promise<void> {
+  const offset = model.logEndOffset
+  await fixture.finished(log.whenSynced())
+  model.syncedOffset = Math.max(model.syncedOffset, offset)
+  if (model.random.below(2) === 0) model.recoveryPoint = log.settledOffset
+}
+
+async function truncate(log: Log, model: Model, fixture: LogFixture): Promise<void> {
+  const offset = model.logStartOffset + model.random.below(model.logEndOffset - model.logStartOffset + 1)
+  const kept = model.batches.filter((batch) => batchLastOffset(batch, 0) < offset)
+  const end = Math.max(model.logStartOffset, endOf(kept))
+  model.recoveryPoint = Math.min(model.recoveryPoint, end)
+  model.syncedOffset = Math.min(model.syncedOffset, end)
+  model.truncatingTo = end
+  await fixture.finished(log.changes.truncateTo(offset))
+  model.truncatingTo = null
+  if (offset < model.logEndOffset) settleOn(model, kept, end)
+  // What the next append relies on may be synced before it.
+  if (model.random.below(2) === 0) await retain(log, model, fixture)
+  if (model.random.below(2) === 0) await sync(log, model, fixture)
+  // The next batches may have the same epoch, as in a copy of another cluster's log.
+  if (model.random.below(2) === 0) model.leaderEpoch++
+}
+
+/** Makes these batches the whole history, and what the producers send next its consequence. */
+function settleOn(model: Model, batches: Buffer[], logEndOffset: number): void {
+  model.batches = batches
+  model.logEndOffset = logEndOffset
+  model.syncedOffset = logEndOffset
+  model.nextSequence.clear()
+  for (const batch of batches) {
+    const last = batch.readInt32BE(53) + batch.readInt32BE(23)
+    if (batchProducerId(batch, 0) >= 0) model.nextSequence.set(batchProducerId(batch, 0), last + 1)
+  }
+}
+
+function endOf(batches: Buffer[]): number {
+  return batches.length > 0 ? batchLastOffset(batches.at(-1)!, 0) + 1 : 0
+}
+
+/** As after a while without use: files are closed and what is in memory is given back. */
+function rest(fixture: LogFixture): void {
+  for (let i = 0; i < 2; i++) {
+    fixture.openSegments.unloadIdle()
+    fixture.tail.giveBackIdle()
+  }
+}
+
+async function step(log: Log, model: Model, fixture: LogFixture): Promise<void> {
+  const kind = model.random.below(23)
+  if (kind < 12) append(log, model)
+  else if (kind < 15) await sync(log, model, fixture)
+  else if (kind < 16) log.roll()
+  else if (kind < 17) {
+    // Otherwise the next journal brings the removed batches back: it cannot know of it.
+    if (!model.knowsNoJournal) await truncate(log, model, fixture)
+  } else if (kind < 18) fixture.time.turn()
+  else if (kind < 19) await fixture.finished(readBatches(log))
+  else if (kind < 21) rest(fixture)
+  else if (kind < 22) await retain(log, model, fixture)
+  else if (model.syncedOffset > model.logStartOffset) {
+    model.logStartOffset += model.random.below(model.syncedOffset - model.logStartOffset + 1)
+    log.changes.advanceLogStartOffset(model.logStartOffset)
+    model.savedStartOffset = model.logStartOffset
+    for (let left = model.random.below(4); left > 0; left--) {
+      await fixture.finished(log.changes.removeOldest(model.logStartOffset))
+    }
+    if (model.random.below(2) === 0) await fixture.time.run(fixture.settings.fileDeleteDelayMs)
+  }
+}
+
+async function retain(log: Log, model: Model, fixture: LogFixture): Promise<void> {
+  for (let left = model.random.below(4); left > 0; left--) {
+    await fixture.finished(log.changes.removeOldest(model.syncedOffset))
+    model.logStartOffset = log.logStartOffset
+  }
+}
+
+/** Lives until the disk crashes, or until it has done its steps and closes in order. */
+async function live(model: Model, fixture: LogFixture): Promise<void> {
+  const disk = new ProcessDisk(fixture.disk)
+  const syncs = new SyncQueue(disk)
+  try {
+    const { cleanShutdown, recoveryPoint, savedStartOffset: logStartOffset } = model
+    const remembered = cleanShutdown && model.random.below(2) === 0 ? model.summary : null
+    const journal = model.knowsNoJournal ? null : await fixture.finished(openJournal(model, fixture, { disk, syncs }))
+    if (journal !== null && model.random.below(2) === 0) useNeighbour(journal)
+    const log = await fixture.finished(
+      fixture.open({ disk, syncs, journal, cleanShutdown, recoveryPoint, logStartOffset, remembered }),
+    )
+    model.cleanShutdown = false
+    model.needsJournal = false
+    await compare(log, model, fixture)
+    const steps = model.random.below(STEPS_MAX)
+    for (let i = 0; i < steps && fixture.failures.length === 0; i++) await step(log, model, fixture)
+    if (fixture.failures.length === 0) log.verify()
+    await fixture.finished(log[Symbol.asyncDispose]())
+    if (journal !== null) await fixture.finished(journal.close())
+    if (fixture.failures.length > 0) return
+    model.syncedOffset = model.logEndOffset
+    model.recoveryPoint = model.logEndOffset
+    model.cleanShutdown = journal?.isEmpty ?? true
+    model.summary = log.summary
+  } catch (error) {
+    if (error instanceof assert.AssertionError) throw error
+    if ((error as Error).name === 'AssertionError') throw error
+  } finally {
+    disk.end()
+  }
+}
+
+/** Another log, which has failed and retains a file of the journal. */
+function useNeighbour(journal: Journal): void {
+  const bytes = NEIGHBOUR_BATCH.length
+  const range = { segment: 0, position: bytes, bytes, previousBytes: bytes, previousCrc: batchCrc(NEIGHBOUR_BATCH, 0) }
+  const logKey = `${basename(NEIGHBOUR)}/id`
+  journal.enqueue({
+    isFlushed: false,
+    isOffline: true,
+    flush: async () => {},
+    groupEnded: () => {},
+    joinGroup: (group) => {
+      group?.add(Buffer.from(logKey), range, (into, at) => NEIGHBOUR_BATCH.copy(into, at))
+      return group && logKey
+    },
+  })
+}
+
+/** Some processes use no journal, and then only restore what the last one has left. */
+function openJournal(
+  model: Model,
+  { disk, time: timers, logger }: LogFixture,
+  parts: { readonly disk: ProcessDisk; readonly syncs: SyncQueue },
+): Promise<Journal> {
+  if (model.random.below(2) === 0) disk.failNext({ operation: 'open', path: NEIGHBOUR_SEGMENT, code: 'EACCES' })
+  return Journal.open({
+    ...parts,
+    clock: timers,
+    timers,
+    logger,
+    random: model.random,
+    directory: dirname(DIRECTORY),
+    isOn: model.random.below(4) > 0,
+    isStale: model.cleanShutdown,
+    fileBytesMax: JOURNAL_FILE_BYTES_MAX,
+    rangeBytesMax: JOURNAL_RANGE_BYTES_MAX,
+  })
+}
+
+/** Everything synced is there, nothing is invented, nothing is missing in between. */
+async function compare(log: Log, model: Model, fixture: LogFixture): Promise<void> {
+  log.verify()
+  if (model.truncatingTo === null) assert.ok(log.logStartOffset >= model.logStartOffset, 'no removed segment is back')
+  const found = await fixture.finished(readBatches(log))
+  const expected = model.batches.filter((batch) => batchLastOffset(batch, 0) >= log.logStartOffset)
+  assert.ok(log.logEndOffset >= Math.min(model.syncedOffset, model.truncatingTo ?? Number.MAX_SAFE_INTEGER))
+  assert.ok(log.logEndOffset <= model.logEndOffset, 'nothing is invented')
+  assert.equal(log.syncedOffset, log.logEndOffset, 'what was recovered is durable')
+  for (const [index, batch] of found.entries())
+    assert.deepEqual(batch, expected[index], 'a prefix of what was appended')
+  const end = found.length > 0 ? batchLastOffset(found.at(-1)!, 0) + 1 : log.logStartOffset
+  assert.equal(end, log.logEndOffset, 'nothing is missing at the end')
+  checkProducers(log, found)
+  checkEpochs(log, found)
+  model.truncatingTo = null
+  model.logStartOffset = log.logStartOffset
+  const kept = model.batches.filter((batch) => batchLastOffset(batch, 0) < log.logEndOffset)
+  settleOn(model, kept, log.logEndOffset)
+  fixture.failures = []
+}
+
+function checkProducers(log: Log, batches: Buffer[]): void {
+  const lastOfProducer = new Map<number, Buffer>()
+  for (const batch of batches) lastOfProducer.set(batchProducerId(batch, 0), batch)
+  for (const [producerId, batch] of lastOfProducer) {
+    if (producerId < 0) continue
+    const verdict = log.producers.check(batch, 0, NOW_MS)
+    assert.equal(verdict.kind, 'duplicate', 'the retry of a producer’s last batch is known')
+    assert.equal(verdict.kind === 'duplicate' && verdict.baseOffset, batchBaseOffset(batch, 0))
+  }
+}
+
+function checkEpochs(log: Log, batches: Buffer[]): void {
+  for (const batch of batches) {
+    const offset = Math.max(batchBaseOffset(batch, 0), log.logStartOffset)
+    assert.equal(log.leaderEpochs.epochAt(offset), batch.readInt32BE(12), `the epoch at ${offset}`)
+  }
+}
+
+async function crashOnce(seed: number): Promise<void> {
+  const model = new Model(seed)
+  const fixture = new LogFixture({ settings: model.settings, random: seededRandom(`disk ${seed}`) })
+  fixture.disk.makeDirectory(NEIGHBOUR)
+  fixture.disk.replaceFile(NEIGHBOUR_SEGMENT, NEIGHBOUR_BATCH)
+  fixture.disk.replaceFile(`${NEIGHBOUR}/id.incarnation`, Buffer.alloc(0))
+  fixture.disk.syncAll()
+  for (let lives = 0; lives < 3; lives++) {
+    fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((seed * (lives + 1)) % 150))
+    await live(model, fixture)
+    // A power failure may come after a killed process, whose writes the next process has only read. It may also undo a
+    // truncation that was not finished: then the followed leader has the log truncated again.
+    const isKilled = model.random.below(3) === 0 && model.truncatingTo === null
+    if (isKilled) fixture.disk.killProcess()
+    else fixture.disk.crash()
+    if (!isKilled) model.needsJournal = true
+    model.knowsNoJournal = !model.needsJournal && model.random.below(2) === 0
+  }
+  await live(model, fixture)
+  assert.ok(fixture.disk.operations > 0)
+}
+
+test('what was synced survives a crash at any operation, and nothing else is made up', async () => {
+  await eachSeed({ file: import.meta.url, count: SEEDS }, crashOnce)
+})

@@ -1,0 +1,380 @@
+/**
+ * Files of a log that are damaged: what is found, what is rebuilt, and that nothing acknowledged is dropped silently.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileName } from '../files/file-names.ts'
+import type { Log, LogOptions } from '../log.ts'
+import { CorruptLogError } from '../log-errors.ts'
+import { SCAN_BYTES_MAX } from '../segment/batch-scan.ts'
+import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing/log-fixture.ts'
+
+const FIRST = `${DIRECTORY}/00000000000000000000.log`
+const BATCH_BYTES = testBatch().length
+
+/** A log of ten batches of one record each, in segments of two where asked for. */
+class DamagedLog {
+  readonly fixture: LogFixture
+  endOffset = 10
+
+  private constructor(segmentBytes: number) {
+    this.fixture = new LogFixture({ settings: { segmentBytes, indexIntervalBytes: 0 } })
+  }
+
+  static async make(options: { segmentBytes?: number } = {}): Promise<DamagedLog> {
+    const made = new DamagedLog(options.segmentBytes ?? 1_000_000)
+    const { fixture } = made
+    const log = await fixture.finished(fixture.open())
+    for (let i = 0; i < made.endOffset; i++) fixture.append(log, { producerId: 7, producerEpoch: 0, baseSequence: i })
+    await fixture.finished(log.whenSynced())
+    await fixture.finished(log[Symbol.asyncDispose]())
+    fixture.logger.lines.length = 0
+    return made
+  }
+
+  damage(path: string, change: (bytes: Buffer) => unknown): void {
+    const { disk } = this.fixture
+    const bytes = disk.readFile(path)
+    const changed = change(bytes)
+    disk.replaceFile(path, Buffer.isBuffer(changed) ? changed : bytes)
+  }
+
+  open(options: Partial<LogOptions> = {}): Promise<Log> {
+    return this.fixture.finished(this.fixture.open(options))
+  }
+
+  async offsets(log: Log, from?: number): Promise<number[]> {
+    const batches = await this.fixture.finished(readBatches(log, from))
+    return batches.map((batch) => Number(batch.readBigInt64BE(0)))
+  }
+
+  get kept(): string[] {
+    const names = this.fixture.disk.list(DIRECTORY).map(({ name }) => name)
+    return names.filter((name) => name.endsWith('.damaged'))
+  }
+
+  keptBytes(name: string): Buffer {
+    return this.fixture.disk.readFile(`${DIRECTORY}/${name}`)
+  }
+
+  logged(level: string): string[] {
+    return this.fixture.logger.lines.filter((line) => line.level === level).map(({ message }) => message)
+  }
+}
+
+function flip(bytes: Buffer, at: number): void {
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at)
+}
+
+const upTo = (end: number) => Array.from({ length: end }, (_, offset) => offset)
+
+test('a torn end that was never synced is cut without keeping a copy', async () => {
+  const one = await DamagedLog.make()
+  one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
+  const log = await one.open({ recoveryPoint: 5 })
+  assert.deepEqual([await one.offsets(log), one.kept], [upTo(9), []])
+  assert.match(one.logged('warn').join(), /not written whole/)
+})
+
+test('zeros at the end, as a file system leaves them, are cut', async () => {
+  const one = await DamagedLog.make()
+  one.damage(FIRST, (bytes) => Buffer.concat([bytes, Buffer.alloc(4096)]))
+  const log = await one.open({ recoveryPoint: 10 })
+  assert.deepEqual([await one.offsets(log), one.kept.length], [upTo(10), 0])
+})
+
+for (const [what, change] of [
+  ['a flipped bit in a body', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 65)],
+  ['a flipped bit in a length', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 9)],
+  ['zeros in the middle', (bytes: Buffer) => bytes.fill(0, 4 * BATCH_BYTES, 5 * BATCH_BYTES)],
+] as const) {
+  test(`${what} behind the recovery point: whole batches follow, which are kept aside and told of`, async () => {
+    const one = await DamagedLog.make()
+    one.damage(FIRST, change)
+    const before = one.fixture.disk.readFile(FIRST)
+    const log = await one.open({ recoveryPoint: 2 })
+    assert.deepEqual(await one.offsets(log), upTo(4))
+    assert.deepEqual(one.kept, [`00000000000000000000-at-${4 * BATCH_BYTES}.damaged`])
+    assert.deepEqual(one.keptBytes(one.kept[0]!), before.subarray(4 * BATCH_BYTES))
+    const [line] = one.fixture.logger.lines.filter(({ message }) => message.includes('kept in a file'))
+    const { file, position, keptIn, logEndOffset } = line!.fields
+    assert.deepEqual([file, position, logEndOffset], [FIRST, 4 * BATCH_BYTES, 4])
+    assert.equal(keptIn, `${DIRECTORY}/${one.kept[0]}`)
+    await one.fixture.finished(log[Symbol.asyncDispose]())
+    const again = await one.open({ cleanShutdown: true })
+    assert.deepEqual([again.logEndOffset, one.kept.length], [4, 1], 'it stays until somebody removes it')
+  })
+}
+
+test('a cut below the recovery point keeps a copy of the bytes and is logged', async () => {
+  const one = await DamagedLog.make()
+  one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
+  const log = await one.open({ recoveryPoint: 10 })
+  assert.deepEqual(await one.offsets(log), upTo(9))
+  assert.equal(one.keptBytes(one.kept[0]!).length, BATCH_BYTES - 1)
+  assert.equal(one.logged('error').length, 1)
+})
+
+test('a wrong checksum below the recovery point truncates a replicated log, and costs the only copy no other batch', async () => {
+  const PRODUCER_ID_AT = 50
+  for (const isReplicated of [true, false]) {
+    const one = await DamagedLog.make()
+    one.damage(FIRST, (bytes) => flip(bytes, 4 * BATCH_BYTES + PRODUCER_ID_AT))
+    const log = await one.open({ recoveryPoint: 10, isReplicated })
+    assert.deepEqual([log.logEndOffset, one.kept.length], isReplicated ? [4, 1] : [10, 0])
+    const producerIds = log.producers.described().map(({ producerId }) => producerId)
+    if (isReplicated) assert.deepEqual(producerIds, [7])
+  }
+})
+
+test('a damaged base offset does not make a log longer, also in the last batch of a segment', async () => {
+  for (const segmentBytes of [1_000_000, 4 * BATCH_BYTES]) {
+    const one = await DamagedLog.make({ segmentBytes })
+    one.damage(FIRST, (bytes) => bytes.writeBigInt64BE(35n, 3 * BATCH_BYTES))
+    const log = await one.open({ recoveryPoint: 0 })
+    assert.deepEqual([await one.offsets(log), log.logEndOffset], [upTo(3), 3])
+  }
+})
+
+test('a damaged base offset does not make a log longer if its batch fills a read', async () => {
+  const fixture = new LogFixture()
+  const written = await fixture.finished(fixture.open())
+  for (const valueBytes of [10, SCAN_BYTES_MAX, 10]) fixture.append(written, { valueBytes })
+  await fixture.finished(written[Symbol.asyncDispose]())
+  const bytes = fixture.disk.readFile(FIRST)
+  bytes.writeBigInt64BE(257n, BATCH_BYTES)
+  fixture.disk.replaceFile(FIRST, bytes)
+  const log = await fixture.finished(fixture.open({ recoveryPoint: 0 }))
+  assert.equal(log.logEndOffset, 1)
+})
+
+test('a base offset that spans two sectors exposes a damaged predecessor, but its torn write does not cost one', async () => {
+  const boundary = 1024
+  const valueBytes = 500 + boundary - 7 - BATCH_BYTES - testBatch({ valueBytes: 500 }).length
+  const cases = [
+    { gap: 1000, end: 1002, damage: (bytes: Buffer) => bytes.fill(0, boundary) },
+    { gap: 1000, end: 1002, damage: (bytes: Buffer) => bytes.fill(0, boundary - 7, boundary) },
+    { gap: 0, end: 1, damage: (bytes: Buffer) => bytes.writeBigInt64BE(33n, BATCH_BYTES) },
+  ]
+  for (const { gap, end, damage } of cases) {
+    const fixture = new LogFixture()
+    const written = await fixture.finished(fixture.open())
+    fixture.append(written)
+    for (const [index, batch] of [testBatch({ valueBytes }), testBatch()].entries()) {
+      batch.writeBigInt64BE(BigInt(1 + gap + index), 0)
+      written.appendAsFollower(batch, 0)
+    }
+    await fixture.finished(written[Symbol.asyncDispose]())
+    const bytes = fixture.disk.readFile(FIRST)
+    assert.equal(bytes.length - BATCH_BYTES, boundary - 7)
+    damage(bytes)
+    fixture.disk.replaceFile(FIRST, bytes)
+    assert.equal((await fixture.finished(fixture.open())).logEndOffset, end)
+  }
+})
+
+test('the segments behind damage are kept with it, as they are', async () => {
+  const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
+  const path = `${DIRECTORY}/00000000000000000004.log`
+  const later = one.fixture.disk.readFile(`${DIRECTORY}/00000000000000000006.log`)
+  one.damage(path, (bytes) => flip(bytes, BATCH_BYTES + 70))
+  const log = await one.open()
+  assert.deepEqual(await one.offsets(log), upTo(5))
+  assert.deepEqual(one.kept, ['00000000000000000006-at-0.damaged', '00000000000000000008-at-0.damaged'])
+  assert.deepEqual(one.keptBytes(one.kept[0]!), later)
+})
+
+test('a crash at any operation while a damaged part is copied loses nothing of it', async () => {
+  for (let operation = 1; operation <= 25; operation++) {
+    const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
+    one.damage(FIRST, (bytes) => flip(bytes, 2 * BATCH_BYTES + 70))
+    const { disk } = one.fixture
+    disk.syncAll()
+    const cut = disk.readFile(FIRST).subarray(2 * BATCH_BYTES)
+    const later = disk.readFile(`${DIRECTORY}/00000000000000000005.log`)
+    disk.crashAtOperation(disk.operations + operation)
+    await one.open().catch(() => {})
+    disk.crash()
+    const log = await one.open()
+    assert.equal(log.logEndOffset, 2, `operation ${operation}`)
+    const kept = one.kept.map((name) => one.keptBytes(name))
+    for (const bytes of [cut, later])
+      assert.ok(
+        kept.some((one) => one.equals(bytes)),
+        `operation ${operation}`,
+      )
+  }
+})
+
+test('a log that ends below its recovery point after an orderly close is logged', async () => {
+  const one = await DamagedLog.make()
+  one.damage(FIRST, (bytes) => bytes.subarray(0, 8 * BATCH_BYTES))
+  const log = await one.open({ cleanShutdown: true, recoveryPoint: 10 })
+  assert.equal(log.logEndOffset, 8)
+  assert.match(one.logged('warn').join(), /lost synced records at its end/)
+})
+
+/** As Kafka's compaction leaves a log: its segments end before the next one begins. The last batch may be torn. */
+async function openCompacted(options: Partial<LogOptions> & { readonly isTorn: boolean }): Promise<number[]> {
+  const fixture = new LogFixture()
+  fixture.disk.makeDirectory(DIRECTORY)
+  for (const offsets of [
+    [0, 1],
+    [5, 6],
+    [10, 11, 12, 13],
+  ]) {
+    const bytes = Buffer.concat(offsets.map((baseOffset) => testBatch({ baseOffset })))
+    const isCut = options.isTorn && offsets[0] === 10
+    const path = `${DIRECTORY}/${fileName(offsets[0]!, '.log')}`
+    fixture.disk.replaceFile(path, isCut ? bytes.subarray(0, bytes.length - 1) : bytes)
+  }
+  const log = await fixture.finished(fixture.open(options))
+  return (await fixture.finished(readBatches(log))).map((batch) => Number(batch.readBigInt64BE(0)))
+}
+
+test('damage at the end of a log that Kafka has compacted costs the end alone', async () => {
+  for (const cleanShutdown of [true, false]) {
+    const found = await openCompacted({ cleanShutdown, recoveryPoint: 14, isTorn: true })
+    assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12])
+  }
+})
+
+test('a log that Kafka has compacted since it wrote its recovery point is whole after Kafka was killed', async () => {
+  const found = await openCompacted({ recoveryPoint: 1, compactedOffset: 10, isTorn: false })
+  assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12, 13])
+})
+
+test('a start reports a segment missing in the middle of a log, clean or not, and serves the others', async () => {
+  const gone = '00000000000000000004'
+  for (const cleanShutdown of [true, false]) {
+    for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {
+      const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
+      const { disk, logger } = one.fixture
+      for (const suffix of ['log', 'index', 'timeindex', 'snapshot']) {
+        if (!traces.includes(suffix)) disk.remove(`${DIRECTORY}/${gone}.${suffix}`)
+      }
+      const log = await one.open({ cleanShutdown, recoveryPoint: 10 })
+      const lines = logger.lines.filter(({ message }) => message.includes('missing'))
+      const fields = { file: `${DIRECTORY}/${gone}.log`, position: 0, from: 4, to: 6 }
+      assert.deepEqual(
+        lines.map((line) => [line.level, line.fields]),
+        [['error', fields]],
+      )
+      assert.deepEqual(await one.offsets(log, 0), [0, 1, 2, 3, 6, 7, 8, 9])
+    }
+  }
+})
+
+test('files left by an orderly stop or an interrupted removal do not count as a lost segment', async () => {
+  const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
+  const { disk } = one.fixture
+  const snapshot = disk.readFile(`${DIRECTORY}/00000000000000000010.snapshot`)
+  disk.replaceFile(`${DIRECTORY}/00000000000000000003.snapshot`, snapshot)
+  disk.replaceFile(`${DIRECTORY}/00000000000000000002.index`, Buffer.alloc(0))
+  const log = await one.open({ recoveryPoint: 10 })
+  assert.deepEqual([await one.offsets(log), one.logged('error')], [upTo(10), []])
+})
+
+test('a sealed segment whose last batch is torn does not count as lost', async () => {
+  const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
+  const { disk } = one.fixture
+  disk.replaceFile(`${DIRECTORY}/00000000000000000003.snapshot`, Buffer.alloc(0))
+  one.damage(FIRST, (bytes) => bytes.subarray(0, -1))
+  const log = await one.open({ recoveryPoint: 3 })
+  assert.deepEqual([await one.offsets(log), one.logged('error')], [upTo(4), []])
+})
+
+test('a recovery point far behind costs a scan and nothing else', async () => {
+  const one = await DamagedLog.make()
+  const log = await one.open({ recoveryPoint: 0 })
+  assert.deepEqual([await one.offsets(log), one.kept, one.fixture.logger.lines], [upTo(10), [], []])
+})
+
+for (const [what, change] of [
+  ['missing', null],
+  ['truncated inside an entry', (bytes: Buffer) => bytes.subarray(0, bytes.length - 3)],
+  ['not rising', (bytes: Buffer) => bytes.fill(0xff, 0, 4)],
+  ['empty', () => Buffer.alloc(0)],
+] as const) {
+  test(`an index that is ${what} is rebuilt when it is needed`, async () => {
+    const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
+    for (const suffix of ['index', 'timeindex']) {
+      const path = FIRST.replace('log', suffix)
+      if (change === null) one.fixture.disk.remove(path)
+      else one.damage(path, change)
+    }
+    const log = await one.open({ cleanShutdown: true })
+    assert.deepEqual(await one.offsets(log), upTo(10))
+    assert.deepEqual(await one.offsets(log, 3), upTo(10).slice(3))
+  })
+}
+
+test('an index of another state of its segment, as from a backup, is rebuilt: no record is passed over or cut by it', async () => {
+  const one = await DamagedLog.make({ segmentBytes: 8 * BATCH_BYTES })
+  one.damage(FIRST.replace('log', 'index'), () => {
+    const bytes = Buffer.alloc(16)
+    for (const [at, value] of [1, 3 * BATCH_BYTES, 2, 6 * BATCH_BYTES].entries()) bytes.writeInt32BE(value, 4 * at)
+    return bytes
+  })
+  const log = await one.open({ cleanShutdown: true })
+  for (let offset = 0; offset < 10; offset++) assert.deepEqual(await one.offsets(log, offset), upTo(10).slice(offset))
+  await one.fixture.finished(log.changes.truncateTo(4))
+  assert.deepEqual([log.logEndOffset, await one.offsets(log)], [4, upTo(4)])
+})
+
+test('leader epochs that are lost or garbage are taken from the batches', async () => {
+  for (const text of [null, 'garbage', '0\n2\n3 0\n1 5\n']) {
+    const one = await DamagedLog.make({ segmentBytes: 3 * BATCH_BYTES })
+    const path = `${DIRECTORY}/leader-epoch-checkpoint`
+    const before = one.fixture.disk.readFile(path)
+    if (text === null) one.fixture.disk.remove(path)
+    else one.fixture.disk.replaceFile(path, Buffer.from(text))
+    const log = await one.open({ cleanShutdown: true })
+    assert.deepEqual(log.leaderEpochs.entries, [{ epoch: 0, startOffset: 0 }])
+    assert.deepEqual(one.fixture.disk.readFile(path), before, 'and written')
+    assert.match(one.logged('warn').join(), /leader epochs of a log are lost/)
+  }
+})
+
+test('if all snapshots are lost, the producers are read from the batches', async () => {
+  for (const cleanShutdown of [true, false]) {
+    const one = await DamagedLog.make({ segmentBytes: 3 * BATCH_BYTES })
+    const { disk } = one.fixture
+    const snapshots = disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.snapshot'))
+    assert.ok(snapshots.length > 0)
+    for (const { name } of snapshots) disk.remove(`${DIRECTORY}/${name}`)
+    const log = await one.open({ cleanShutdown, recoveryPoint: 10 })
+    const retry = testBatch({ producerId: 7, producerEpoch: 0, baseSequence: 9 })
+    assert.equal(log.producers.check(retry, 0, one.fixture.time.wallMs()).kind, 'duplicate')
+  }
+})
+
+test('a read at a damaged header fails with file and position, and the batches before it are served', async () => {
+  const at = 2 * BATCH_BYTES
+  for (const change of [
+    (bytes: Buffer) => bytes.fill(0, at, at + BATCH_BYTES),
+    (bytes: Buffer) => bytes.writeInt32BE(7, at + 8),
+    (bytes: Buffer) => bytes.writeInt32BE(0x7fff_0000, at + 8),
+    (bytes: Buffer) => bytes.writeUInt8(0x7f, at),
+    (bytes: Buffer) => bytes.writeUInt8(9, at + 16),
+    (bytes: Buffer) => bytes.writeInt32BE(-1, at + 23),
+  ]) {
+    for (const hasIndex of [true, false]) {
+      const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
+      one.damage(FIRST, change)
+      if (!hasIndex) one.fixture.disk.remove(FIRST.replace('log', 'index'))
+      const log = await one.open({ cleanShutdown: true })
+      const read = (offset: number) =>
+        one.fixture.finished(Promise.resolve(log.read({ offset, maxOffset: 10, maxBytes: 1000, minOneBatch: true })))
+      const lease = await read(0)
+      assert.equal(lease.bytes, at)
+      lease.release()
+      await assert.rejects(read(2), (error) => {
+        assert.ok(error instanceof CorruptLogError, String(error))
+        assert.match(error.message, new RegExp(`${FIRST}" at ${at}`))
+        return true
+      })
+      assert.deepEqual(await one.offsets(log, 5), upTo(10).slice(5), 'the other segments are served')
+    }
+  }
+})

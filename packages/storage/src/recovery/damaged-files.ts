@@ -1,0 +1,122 @@
+/**
+ * Owns the files `.damaged`: what recovery cuts off a log although it may have been acknowledged. Recovery never drops
+ * such bytes, it keeps them beside the segments, for an operator and for `ottla log dump`. No broker reads them again.
+ *
+ * Name: `<base offset of the segment>-at-<position>.damaged`, with a number before the suffix if that name is taken.
+ * Neither Ottla nor Kafka take such a file for a part of the log. Crash rule: the file is whole and durable before the
+ * log is cut.
+ */
+import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
+import type { LogFields, Logger } from '@ottla/base/logging'
+import { DAMAGED_SUFFIX, fileName, LOG_SUFFIX } from '../files/file-names.ts'
+import { findBatch, type Span } from '../segment/batch-search.ts'
+import type { Segment } from '../segment/segment.ts'
+
+const COPY_BYTES_MAX = 1024 * 1024
+
+interface DamagedFilesOptions {
+  readonly disk: Disk
+  readonly directory: string
+  readonly syncs: SyncQueue
+  readonly logger: Logger
+  /** As the checkpoint says it: records below it were durable, so they may have been acknowledged. */
+  readonly recoveryPoint: number
+}
+
+type KeptFields = LogFields & {
+  readonly file: string
+  readonly position: number
+  readonly keptIn: string
+  readonly logEndOffset: number
+}
+
+export class DamagedFiles {
+  readonly #options: DamagedFilesOptions
+
+  constructor(options: DamagedFilesOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Called before the caller cuts this end off the segment's file. `logEndOffset` is the end of the log after the cut.
+   */
+  async keepEnd(segment: Segment, span: Span, logEndOffset: number): Promise<void> {
+    const file = segment.path(LOG_SUFFIX)
+    const fields = { file, position: span.from, bytesCut: span.to - span.from, logEndOffset }
+    if (!(await this.#mustKeep(segment, span, logEndOffset))) {
+      this.#options.logger.warn(
+        'Cut off the end of a log that was not written whole, as after a crash: no synced record is lost',
+        fields,
+      )
+      return
+    }
+    segment.pin()
+    const keptIn = await this.#copyEnd(segment.open(), span, segment.baseOffset).finally(() => segment.unpin())
+    this.#logKept({ ...fields, keptIn })
+  }
+
+  /** Called before the caller removes the whole segment: its file gets a name by which it is kept. */
+  async keepSegment(segment: Segment, logEndOffset: number): Promise<void> {
+    if (!(await this.#mustKeep(segment, { from: 0, to: segment.bytes }, logEndOffset))) return
+    const file = segment.path(LOG_SUFFIX)
+    const keptIn = await this.#rename(file, 0, segment.baseOffset)
+    this.#logKept({ file, position: 0, bytesCut: segment.bytes, keptIn, logEndOffset })
+  }
+
+  /** False for the torn end of a write that was never synced. */
+  async #mustKeep(segment: Segment, span: Span, logEndOffset: number): Promise<boolean> {
+    if (span.from === span.to) return false
+    if (logEndOffset < this.#options.recoveryPoint) return true
+    segment.pin()
+    try {
+      return (await findBatch(segment.open(), span, segment.baseOffset)) !== null
+    } finally {
+      segment.unpin()
+    }
+  }
+
+  /** Copies the end of a segment's file, durably, and returns the path of the copy. */
+  async #copyEnd(file: DiskFile, { from, to }: Span, baseOffset: number): Promise<string> {
+    const { disk, directory } = this.#options
+    const copy = disk.open(`${directory}/${fileName(baseOffset, DAMAGED_SUFFIX)}.tmp`, { create: true })
+    try {
+      copy.truncate(0)
+      for (let position = from; position < to; ) {
+        const piece = Buffer.allocUnsafe(Math.min(COPY_BYTES_MAX, to - position))
+        const read = await file.read(piece, position)
+        if (read === 0) break
+        copy.write(piece.subarray(0, read), position - from)
+        position += read
+      }
+      await this.#options.syncs.sync(copy)
+    } finally {
+      copy.close()
+    }
+    return this.#rename(copy.path, from, baseOffset)
+  }
+
+  async #rename(path: string, position: number, baseOffset: number): Promise<string> {
+    const { disk, directory, syncs } = this.#options
+    const stem = `${directory}/${fileName(baseOffset, `-at-${position}`)}`
+    let kept = `${stem}${DAMAGED_SUFFIX}`
+    for (let number = 1; disk.exists(kept); number++) kept = `${stem}.${number}${DAMAGED_SUFFIX}`
+    disk.rename(path, kept)
+    await syncs.syncNames(directory)
+    return kept
+  }
+
+  /** Batches behind a hole above the recovery point were probably never synced, and so never acknowledged. */
+  #logKept(fields: KeptFields): void {
+    const { logger, recoveryPoint } = this.#options
+    if (fields.logEndOffset < recoveryPoint) {
+      logger.error(
+        'A log is damaged and ends before the damage now: other replicas have the records behind it. If there are none, ottla log dump shows the file that keeps them',
+        fields,
+      )
+    } else
+      logger.warn(
+        'A crash has cost a log records that were not synced: the records behind them are kept in a file, which ottla log dump shows',
+        fields,
+      )
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Logs that were closed whole and are opened again without looking at their files: what was stored of their producers.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fileName } from '../files/file-names.ts'
+import type { Log } from '../log.ts'
+import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '../testing/log-fixture.ts'
+
+const PRODUCER = { producerId: 7, producerEpoch: 0 }
+const WRITTEN = 3
+
+/** It was closed with a producer that had written so many batches of one record, and what it was is remembered. */
+async function resumed(fixture: LogFixture): Promise<Log> {
+  const log = await fixture.finished(fixture.open())
+  for (let i = 0; i < WRITTEN; i++) fixture.append(log, { ...PRODUCER, baseSequence: i })
+  await fixture.finished(log[Symbol.asyncDispose]())
+  return fixture.finished(fixture.open({ cleanShutdown: true, remembered: log.summary! }))
+}
+
+const replicate = (log: Log, fields: Parameters<typeof testBatch>[0]): void => {
+  log.appendAsFollower(testBatch({ baseOffset: log.logEndOffset, ...fields }), 0)
+}
+
+/** What the producer is told of its batch with this sequence. */
+const told = (log: Log, baseSequence: number): string => {
+  return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0, NOW_MS).kind
+}
+
+test('a follower continues with batches of a producer whose state is in a snapshot', async () => {
+  const fixture = new LogFixture()
+  const log = await resumed(fixture)
+  replicate(log, { ...PRODUCER, baseSequence: WRITTEN })
+  await fixture.finished(log.whenSynced())
+  assert.deepEqual(fixture.failures, [])
+  assert.deepEqual([told(log, WRITTEN), told(log, WRITTEN + 1)], ['duplicate', 'append'])
+  log.verify()
+})
+
+test('batches without a producer, on a leader or a follower, leave what was stored of others', async () => {
+  for (const append of [replicate, (log: Log) => void new LogFixture().append(log)]) {
+    const fixture = new LogFixture()
+    const log = await resumed(fixture)
+    append(log, {})
+    await fixture.finished(log.whenSynced())
+    assert.deepEqual([told(log, WRITTEN - 1), told(log, WRITTEN)], ['duplicate', 'append'])
+    await fixture.finished(log[Symbol.asyncDispose]())
+    const again = await fixture.finished(fixture.open({ cleanShutdown: true, remembered: log.summary! }))
+    assert.deepEqual([told(again, WRITTEN - 1), fixture.failures], ['duplicate', []])
+  }
+})
+
+test('a log that is cut before its snapshot has the producers as of the cut', async () => {
+  const fixture = new LogFixture()
+  const log = await resumed(fixture)
+  await fixture.finished(log.changes.truncateTo(WRITTEN - 1))
+  assert.deepEqual([told(log, WRITTEN - 2), told(log, WRITTEN - 1)], ['duplicate', 'append'])
+  await fixture.finished(log[Symbol.asyncDispose]())
+  const again = await resumed(new LogFixture())
+  await fixture.finished(again.changes.truncateFullyAndStartAt(10))
+  assert.equal(told(again, 0), 'append')
+  assert.deepEqual(fixture.failures, [])
+})
+
+test('closing a log again does not write files that have not changed', async () => {
+  const fixture = new LogFixture()
+  const log = await resumed(fixture)
+  const changes = (suffix: string) => fixture.disk.stat(`${DIRECTORY}/${fileName(0, suffix)}`)!.modifiedNs
+  const before = [changes('.index'), changes('.timeindex')]
+  fixture.append(log, { timestampsMs: [NOW_MS + 1] })
+  await fixture.finished(log[Symbol.asyncDispose]())
+  assert.deepEqual([changes('.index') === before[0], changes('.timeindex') === before[1]], [true, false])
+})

@@ -1,0 +1,54 @@
+/**
+ * Owns the summary of a log at its orderly close. With it the next start opens the log without reading its files. A
+ * stamp shows whether the files have changed since.
+ *
+ * Every change of a log changes the names in its directory or the file of its active segment. So the stamp has the
+ * times of the last change of both, and the size of the file is compared too. A copy of the log with the same times is
+ * opened from the summary, a copy with other times from its files.
+ */
+import type { Disk } from '@ottla/base/disk'
+import { fileName, LOG_SUFFIX } from '../files/file-names.ts'
+import type { SegmentSummary } from '../segment/segment.ts'
+import type { IndexesEnd } from '../segment/segment-indexes.ts'
+
+export interface LogSummary extends JournalSummary {
+  readonly logStartOffset: number
+  readonly logEndOffset: number
+  readonly leaderEpochs: {
+    readonly entries: readonly { readonly epoch: number; readonly startOffset: number }[]
+    /** Whether the file lacks some of them: epochs without records. */
+    readonly isDirty: boolean
+  }
+  /** Whether there is a producer snapshot as of the log's end. If not, the log has no producers. */
+  readonly hasProducers: boolean
+  /** At least one; the last is the active one. */
+  readonly segments: readonly SegmentSummary[]
+  readonly activeIndexes: IndexesEnd
+}
+
+/** What a log needs to use the journal from its first round on. Earlier releases, and logs without a journal, do not note it. */
+export interface JournalSummary {
+  /** In the active segment. */
+  readonly lastBatch?: { readonly bytes: number; readonly crc: number } | null
+  /** See ../files/incarnation-file.ts. */
+  readonly incarnation?: string | null
+}
+
+/** Times of the last change, in nanoseconds. Text, because a number has too few digits. */
+export interface LogStamp {
+  readonly directoryNs: string
+  readonly activeNs: string
+}
+
+/** The current stamp of the log on the disk; null if its files do not match the summary. */
+export function stampOf(disk: Disk, directory: string, { segments }: LogSummary): LogStamp | null {
+  const active = segments.at(-1)!
+  const file = disk.stat(`${directory}/${fileName(active.baseOffset, LOG_SUFFIX)}`)
+  if (file === null || file.size !== active.bytes) return null
+  const names = disk.stat(directory)
+  return names && { directoryNs: String(names.modifiedNs), activeNs: String(file.modifiedNs) }
+}
+
+export function isSameStamp(left: LogStamp | null, right: LogStamp): boolean {
+  return left?.directoryNs === right.directoryNs && left.activeNs === right.activeNs
+}

@@ -1,0 +1,102 @@
+/**
+ * Owns finding out, when a log is opened, that a segment in its middle is missing. No file has the number of segments,
+ * and Kafka's compaction also leaves gaps in the offsets. But a lost `.log` file usually leaves its indexes and its
+ * producer snapshot behind. If there are such files without a segment, the end of the segment before them is read: only
+ * a gap right there counts as a lost segment, because an interrupted removal and an orderly stop also leave such files.
+ *
+ * If all files of a segment are gone, this does not find it; `ottla log verify` does.
+ */
+import { batchLastOffset } from '@ottla/protocol/records'
+import {
+  DELETED_SUFFIX,
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  offsetInName,
+  SNAPSHOT_SUFFIX,
+  SWAP_SUFFIX,
+  segmentOffsetsIn,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
+import type { LogFiles } from '../segment/log-files.ts'
+import type { Segment } from '../segment/segment.ts'
+
+const TRACES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, SNAPSHOT_SUFFIX]
+
+export interface MissingSegment {
+  readonly baseOffset: number
+  /** The end offset of the segment before it. */
+  readonly from: number
+  /** The base offset of the segment behind it. */
+  readonly to: number
+}
+
+/** The offsets of files without a segment. Needs the names from before finishInterruptedOperations. */
+export function tracesIn(names: readonly string[]): number[] {
+  const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
+  const offsets = names.flatMap((name) => TRACES.map((suffix) => offsetInName(name, suffix)))
+  return [...new Set(offsets)].filter((offset) => offset !== null).filter((offset) => !segments.has(offset))
+}
+
+/**
+ * The base offset of the first segment that is lost although later ones exist, judged by file names alone; null if there is none. Its
+ * offset index is there, and no interrupted removal or compaction explains that. Recovery itself truncates at a gap above the recovery point.
+ */
+export function lostSegmentIn(
+  names: readonly string[],
+  { logStartOffset, recoveryPoint }: { readonly logStartOffset: number; readonly recoveryPoint: number },
+): number | null {
+  const segments = segmentOffsetsIn(names)
+  const all = new Set(names)
+  const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
+  // The sources of a finished compaction stay for a while under the same base offset, together with their own index.
+  const isOldSource = (name: string): boolean =>
+    !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
+  const withLogFile = new Set(
+    names.filter((name) => name.includes(LOG_SUFFIX) && !isOldSource(name)).map((name) => Number.parseInt(name, 10)),
+  )
+  const lost = names
+    .flatMap((name) => offsetInName(name, OFFSET_INDEX_SUFFIX) ?? [])
+    .filter((offset) => !withLogFile.has(offset) && (offset < recoveryPoint || offset < segments[0]!))
+    .filter((offset) => (segments.find((base) => base > offset) ?? -1) > logStartOffset)
+  return lost.length === 0 ? null : Math.min(...lost)
+}
+
+/** Reads a segment only if one of the `traces` lies behind it. Rejects with DiskError, CorruptLogError. */
+export async function findMissing(
+  segments: readonly Segment[],
+  traces: readonly number[],
+  options: { readonly logFiles: LogFiles; readonly indexIntervalBytes: number },
+): Promise<MissingSegment[]> {
+  const missing: MissingSegment[] = []
+  for (const [index, segment] of segments.entries()) {
+    const to = segments[index + 1]?.baseOffset ?? segment.baseOffset
+    const own = traces.filter((offset) => offset > segment.baseOffset && offset < to)
+    if (own.length === 0) continue
+    const from = await endOffsetOf(segment, options)
+    const gone = own.filter((offset) => offset >= from)
+    if (gone.length > 0) missing.push({ baseOffset: Math.min(...gone), from, to })
+  }
+  return missing
+}
+
+async function endOffsetOf(
+  segment: Segment,
+  { logFiles, indexIntervalBytes }: { logFiles: LogFiles; indexIntervalBytes: number },
+): Promise<number> {
+  await logFiles.openSegments.acquire(segment, indexIntervalBytes)
+  try {
+    // A crash may have torn the last indexed batch. Then the last whole one lies somewhere before it.
+    for (const from of [segment.offsetIndex.lastPosition, 0]) {
+      let endOffset = segment.baseOffset
+      await segment.scan({ from, to: segment.bytes, depth: 'headers' }, (buffer, at) => {
+        endOffset = batchLastOffset(buffer, at) + 1
+        return true
+      })
+      if (endOffset > segment.baseOffset) return endOffset
+    }
+    return segment.baseOffset
+  } finally {
+    logFiles.openSegments.release(segment)
+  }
+}

@@ -1,0 +1,186 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { SyncQueue } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { batchBaseOffset } from '@ottla/protocol/records'
+import { fileName } from '../files/file-names.ts'
+import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from '../testing/log-fixture.ts'
+import { ProcessDisk } from '../testing/process-disk.ts'
+
+test('the index of a segment that ends at the recovery point is rebuilt, because it may be older than the segment', async () => {
+  const fixture = new LogFixture({ settings: { indexIntervalBytes: 100, segmentBytes: 10_000 } })
+  const log = await fixture.finished(fixture.open())
+  for (let i = 0; i < 10; i++) fixture.append(log, { count: 2, valueBytes: 50 })
+  await fixture.finished(log.whenSynced())
+  const recoveryPoint = log.syncedOffset
+  log.roll()
+  // The machine stops before the index that was just written is synced, and brings back what an earlier life of this
+  // segment, of which batches were lost, had written there.
+  const stale = Buffer.alloc(8)
+  stale.writeInt32BE(15, 0)
+  stale.writeInt32BE(777, 4)
+  fixture.disk.replaceFile(`${DIRECTORY}/00000000000000000000.index`, stale)
+  const recovered = await fixture.finished(fixture.open({ recoveryPoint }))
+  for (let offset = 0; offset < 20; offset += 2) {
+    const [first] = await fixture.finished(readBatches(recovered, offset))
+    assert.equal(batchBaseOffset(first!, 0), offset)
+  }
+})
+
+test('after kill -9 a log whose recovery point lies in its active segment costs one sync besides that of the log directory, and keeps its epochs', async () => {
+  const fixture = new LogFixture()
+  const log = await fixture.finished(fixture.open())
+  fixture.append(log, { leaderEpoch: 1 })
+  await fixture.finished(log.whenSynced())
+  const recoveryPoint = log.syncedOffset
+  fixture.append(log, { leaderEpoch: 2 })
+  await fixture.finished(log.whenWritten())
+  for (let kills = 0; kills < 2; kills++) {
+    const operations = fixture.disk.operations
+    const recovered = await fixture.finished(fixture.open({ recoveryPoint }))
+    assert.equal(fixture.disk.operations, operations + 2)
+    assert.deepEqual([recovered.logEndOffset, recovered.leaderEpochs.epochAt(1)], [2, 2])
+  }
+  fixture.disk.crash()
+  const recovered = await fixture.finished(fixture.open({ recoveryPoint }))
+  assert.deepEqual([recovered.logEndOffset, recovered.leaderEpochs.epochAt(1)], [2, 2], 'it was durable')
+})
+
+test('a small log that knows no producers is closed without a snapshot, and knows none when it is opened', async () => {
+  const fixture = new LogFixture()
+  const log = await fixture.finished(fixture.open())
+  fixture.append(log)
+  await fixture.finished(log[Symbol.asyncDispose]())
+  assert.ok(fixture.disk.list(DIRECTORY).every(({ name }) => !name.endsWith('.snapshot')))
+  const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 1 }))
+  assert.deepEqual([again.logEndOffset, again.producers.count, fixture.logger.lines], [1, 0, []])
+})
+
+test('an epoch that began in an earlier segment is saved by the recovery that has found it: the next one looks there no more', async () => {
+  const fixture = new LogFixture()
+  const batches = [1, 2, 2, 2].map((leaderEpoch, baseOffset) => testBatch({ leaderEpoch, baseOffset }))
+  fixture.disk.makeDirectory(DIRECTORY)
+  fixture.disk.replaceFile(`${DIRECTORY}/${fileName(0, '.log')}`, Buffer.concat(batches.slice(0, 2)))
+  fixture.disk.replaceFile(`${DIRECTORY}/${fileName(2, '.log')}`, Buffer.concat(batches.slice(2)))
+  fixture.disk.replaceFile(`${DIRECTORY}/leader-epoch-checkpoint`, Buffer.from('0\n1\n1 0\n'))
+  for (const recoveryPoint of [1, 4]) {
+    const log = await fixture.finished(fixture.open({ recoveryPoint }))
+    assert.deepEqual([log.leaderEpochs.epochAt(0), log.leaderEpochs.epochAt(1), log.leaderEpochs.epochAt(3)], [1, 2, 2])
+  }
+})
+
+test('records in a segment that had just begun when the process was killed survive a power failure', async () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed) })
+    // Once the process is dead its time stands still.
+    const timers = new FakeTime({ wallMs: NOW_MS })
+    const log = await fixture.open({ timers })
+    fixture.writeOwner()
+    fixture.append(log)
+    const synced = log.whenSynced()
+    await timers.settle()
+    await synced
+    log.roll()
+    const recovered = await fixture.finished(fixture.open({ recoveryPoint: 1 }))
+    assert.equal(recovered.segmentCount, 2)
+    fixture.append(recovered)
+    await fixture.finished(recovered.whenSynced())
+    fixture.disk.crash()
+    const again = await fixture.finished(fixture.open({ recoveryPoint: 1 }))
+    assert.equal(again.logEndOffset, 2)
+  }
+})
+
+test('a segment that a killed process was removing does not come back with a power failure, once the log was opened without it', async () => {
+  for (let seed = 0; seed < 20; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed) })
+    const timers = new FakeTime({ wallMs: NOW_MS })
+    const log = await fixture.open({ timers })
+    fixture.writeOwner()
+    for (let i = 0; i < 2; i++) {
+      log.roll()
+      fixture.append(log)
+      const synced = log.whenSynced()
+      await timers.settle()
+      await synced
+    }
+    fixture.disk.holdSyncs()
+    void log.changes.removeOldest(1).catch(() => {})
+    await timers.settle()
+    fixture.disk.killProcess()
+    const recovered = await fixture.finished(fixture.open({ recoveryPoint: 2 }))
+    assert.equal(recovered.logStartOffset, 1)
+    fixture.disk.crash()
+    const again = await fixture.finished(fixture.open({ recoveryPoint: 2 }))
+    assert.equal(again.logStartOffset, 1)
+  }
+})
+
+test('records that a killed process was truncating do not come back with a power failure, once the log was opened without them', async () => {
+  for (let seed = 0; seed < 10; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed) })
+    const disk = new ProcessDisk(fixture.disk)
+    const log = await fixture.finished(fixture.open({ disk, syncs: new SyncQueue(disk) }))
+    for (let i = 0; i < 4; i++) fixture.append(log)
+    await fixture.finished(log.whenSynced())
+    fixture.disk.holdSyncs(`${DIRECTORY}/${fileName(0, '.log')}`)
+    log.changes.truncateTo(2).catch(() => {})
+    await fixture.time.run(10)
+    disk.end()
+    fixture.disk.killProcess()
+    assert.equal((await fixture.finished(fixture.open({ recoveryPoint: 2 }))).logEndOffset, 2)
+    fixture.disk.crash()
+    assert.equal((await fixture.finished(fixture.open({ recoveryPoint: 2 }))).logEndOffset, 2, `seed ${seed}`)
+  }
+})
+
+test('a failed sync is known to the next process, also if this one is killed while another sync of the same round hangs', async () => {
+  const fixture = new LogFixture()
+  const process = new ProcessDisk(fixture.disk)
+  const log = await fixture.finished(fixture.open({ disk: process, syncs: new SyncQueue(process) }))
+  fixture.disk.failNext({ operation: 'sync', path: `${DIRECTORY}/${fileName(0, '.log')}`, code: 'EIO' })
+  fixture.disk.holdSyncs()
+  // More than a sector.
+  fixture.append(log, { valueBytes: 1000 })
+  void log.whenSynced()
+  await fixture.time.settle()
+  assert.equal(log.isOffline, false, 'the names are still being synced')
+  process.end()
+  fixture.disk.killProcess()
+  const recovered = await fixture.finished(fixture.open())
+  assert.equal(recovered.syncedOffset, 1)
+  fixture.disk.crash()
+  assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
+})
+
+test('after a power failure no part of an index that was made anew passes for the whole', async () => {
+  for (let seed = 0; seed < 40; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed), settings: { indexIntervalBytes: 100 } })
+    const log = await fixture.finished(fixture.open())
+    for (let i = 0; i < 5; i++) fixture.append(log, { timestampsMs: [NOW_MS + i], valueBytes: 100 })
+    log.roll()
+    fixture.append(log, { timestampsMs: [NOW_MS + 100] })
+    await fixture.finished(log[Symbol.asyncDispose]())
+    for (const suffix of ['.index', '.timeindex']) fixture.disk.remove(`${DIRECTORY}/${fileName(0, suffix)}`)
+    fixture.disk.syncAll()
+    // The lookup makes them anew.
+    const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 6 }))
+    assert.equal((await fixture.finished(again.offsetForTimestamp(NOW_MS + 3)))?.offset, 3)
+    fixture.disk.crash()
+    const recovered = await fixture.finished(fixture.open({ recoveryPoint: 6 }))
+    assert.equal((await fixture.finished(recovered.offsetForTimestamp(NOW_MS + 3)))?.offset, 3, `seed ${seed}`)
+  }
+})
+
+test('an empty first segment beside the files of another log does not move the start of that log to 0', async () => {
+  for (const cleanShutdown of [true, false]) {
+    const fixture = new LogFixture()
+    fixture.disk.makeDirectory(DIRECTORY)
+    fixture.disk.replaceFile(`${DIRECTORY}/${fileName(0, '.log')}`, Buffer.alloc(0))
+    fixture.disk.replaceFile(`${DIRECTORY}/${fileName(27, '.log')}`, testBatch({ baseOffset: 27 }))
+    const { logStartOffset, logEndOffset } = await fixture.finished(fixture.open({ cleanShutdown }))
+    // After a crash the first segment may have lost its records: then the second one is behind a gap.
+    assert.deepEqual([logStartOffset, logEndOffset], cleanShutdown ? [27, 28] : [0, 0])
+  }
+})

@@ -1,0 +1,531 @@
+/**
+ * Owns recovering a log from its files. Afterwards the segments contain whole batches without gaps, the state of the
+ * producers and the leader epochs match these batches, and everything is durable.
+ *
+ * After an orderly close, recovery reads only the batches behind the last index entry of the active segment. Otherwise
+ * it scans all segments from the last one that begins below the recovery point. This includes a segment that ends
+ * exactly at the recovery point: its batches are durable, but its indexes may not be, if it was sealed later.
+ *
+ * 1. The log ends at the first bytes that are no whole batch with a right checksum and a growing offset. Recovery cuts
+ *    the file there and removes the later segments. Usually these bytes were never durable, so they were not
+ *    acknowledged. If the cut lies below the recovery point, or if whole batches follow, they may have been: then
+ *    recovery first keeps a copy (damaged-files.ts).
+ * 2. If a segment does not begin where its predecessor ends, it is removed together with all later ones: the
+ *    predecessor has lost batches that were never synced. Below the recovery point, and where the log is compacted,
+ *    such a gap is no loss: Kafka's compaction leaves gaps. Ottla's compaction keeps the last batch of a segment.
+ * 3. Checksums below the recovery point are checked only if another replica has the records. Otherwise one damaged
+ *    batch would cost all later ones.
+ * 4. If the log ends below its recovery point, it is damaged, or the checkpoint belongs to another log. Then recovery
+ *    checks all checksums. Gaps are still allowed as in 2, so that damage at the end of a compacted log does not remove
+ *    the segments before it.
+ * 5. Segments that lie wholly below the start of the log are removed first: a crash may have undone some of their
+ *    removals. An empty first segment is removed too if the log was closed in order: the other segments were copied
+ *    here from another log, which begins where they begin.
+ * 6. A whole log that ends at its recovery point is durable already, and is not synced. If the recovery point lies
+ *    inside the active segment, only that file is synced. Nor is a whole active segment synced that the journal has just
+ *    restored.
+ */
+import { assert } from '@ottla/base'
+import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
+import type { Logger } from '@ottla/base/logging'
+import {
+  BATCH_OVERHEAD,
+  batchBaseOffset,
+  batchLastOffset,
+  batchLastOffsetDelta,
+  batchLeaderEpoch,
+  batchSize,
+  checkCrc,
+} from '@ottla/protocol/records'
+import { syncOrNote } from '../files/failed-sync-file.ts'
+import { fileName, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import type { LeaderEpochs } from '../files/leader-epochs.ts'
+import { CorruptLogError } from '../log-errors.ts'
+import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
+import type { ProducerStates } from '../producers/producer-state.ts'
+import { replayProducers } from '../producers/replay-producers.ts'
+import type { LogFiles } from '../segment/log-files.ts'
+import { indexedBatch, Segment } from '../segment/segment.ts'
+import type { AbortedTransaction } from '../segment/transaction-index.ts'
+import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
+import { DamagedFiles } from './damaged-files.ts'
+import { findMissing } from './missing-segments.ts'
+import { isMarkOf, type RecoveryMark, readMark, removeMark, SECTOR_BYTES } from './recovery-checkpoint.ts'
+
+const BASE_OFFSET_BYTES = 8
+
+export interface RecoveryOptions {
+  readonly disk: Disk
+  readonly directory: string
+  /** The names of the files in the directory, after finishInterruptedOperations. */
+  readonly names: readonly string[]
+  /** finishInterruptedOperations has changed names that are not durable yet. */
+  readonly wasInterrupted: boolean
+  /** Possible base offsets of lost segments: see missing-segments.ts. */
+  readonly traces: readonly number[]
+  readonly logFiles: LogFiles
+  readonly syncs: SyncQueue
+  readonly logger: Logger
+  readonly indexIntervalBytes: number
+  readonly cleanShutdown: boolean
+  readonly recoveryPoint: number
+  /** The base offset of a segment whose file and name are durable as they are; null if none is known. */
+  readonly durableSegment: number | null
+  readonly logStartOffset: number
+  readonly compactedOffset?: number
+  /** See `LogOptions`. */
+  readonly lostSegment?: number | null
+  /** See `LogOptions`. */
+  readonly isReplicated?: boolean
+  readonly nowMs: number
+  /** See `LogSettings`. */
+  readonly isTiered: boolean
+  /** Called with the number of bytes that were checked. */
+  readonly onChecked?: (bytes: number) => void
+}
+
+/** The first segment to scan, and the mark from which its scan begins. Without a mark all of it is scanned. */
+interface ScanStart {
+  readonly first: number
+  readonly mark: RecoveryMark | null
+}
+
+/** The state that follows from the batches. Recovery updates it. */
+export interface DerivedState {
+  readonly producers: ProducerStates
+  readonly leaderEpochs: LeaderEpochs
+  readonly snapshots: ProducerSnapshots
+}
+
+export interface RecoveredLog {
+  /** At least one; the last has its indexes in memory. */
+  readonly segments: Segment[]
+  readonly logStartOffset: number
+  readonly logEndOffset: number
+}
+
+export async function recoverLog(options: RecoveryOptions, derived: DerivedState): Promise<RecoveredLog> {
+  const recovery = new Recovery(options, derived)
+  const recovered = await recovery.run().catch((error: unknown) => {
+    recovery.abandon()
+    throw error
+  })
+  assert(recovered.segments.length > 0, 'A log has an active segment')
+  assert(recovered.logStartOffset <= recovered.logEndOffset, 'A log does not start behind its end')
+  return recovered
+}
+
+class Recovery {
+  readonly #options: RecoveryOptions
+  readonly #derived: DerivedState
+  readonly #segments: Segment[]
+  readonly #damagedFiles: DamagedFiles
+  #recoveryPoint: number
+  /** Files were changed, renamed or removed, and are not synced yet. */
+  #isUnsettled = false
+
+  constructor(options: RecoveryOptions, derived: DerivedState) {
+    const { names, logFiles } = options
+    this.#recoveryPoint = options.recoveryPoint
+    this.#options = options
+    this.#derived = derived
+    this.#damagedFiles = new DamagedFiles(options)
+    this.#segments = segmentOffsetsIn(names).map((base) => Segment.existing(logFiles, base))
+  }
+
+  async run(): Promise<RecoveredLog> {
+    const { logFiles, logStartOffset, lostSegment = null } = this.#options
+    while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
+      await this.#cutLast(lostSegment)
+    while (this.#segments.length > 1 && this.#isFirstNeedless()) await this.#drop(0)
+    await this.#tellMissing()
+    let logEndOffset = -1
+    if (this.#segments.length > 0) logEndOffset = await this.#readOrScan()
+    if (logEndOffset < logStartOffset) {
+      await this.#beginAnew(logEndOffset)
+      logEndOffset = logStartOffset
+    }
+    const areSomeRemoved = this.#derived.snapshots.removeBeyond(logEndOffset)
+    if (!this.#options.isTiered) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
+    const isRenamed = await this.#saveEpochs()
+    const areSame = !areSomeRemoved && !isRenamed && !this.#isUnsettled
+    if (!areSame || !this.#areNamesDurable(logEndOffset)) await logFiles.syncNames()
+    return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset }
+  }
+
+  /** Whether the first of several segments has no record of the log. */
+  #isFirstNeedless(): boolean {
+    const { logStartOffset, cleanShutdown } = this.#options
+    return this.#segments[1]!.baseOffset <= logStartOffset || (cleanShutdown && this.#segments[0]!.bytes === 0)
+  }
+
+  /** Epochs that begin in the active segment can be saved later: until then a start would scan that segment again. */
+  async #saveEpochs(): Promise<boolean> {
+    const { leaderEpochs } = this.#derived
+    return leaderEpochs.isSavedBelow(this.#segments.at(-1)!.baseOffset) ? false : leaderEpochs.save()
+  }
+
+  /** The name of a segment is durable before the recovery point moves beyond its base offset. */
+  #areNamesDurable(logEndOffset: number): boolean {
+    // A power failure could bring back a segment that the last process removed, and with it an earlier start of the log.
+    if (this.#options.wasInterrupted) return false
+    // A process may end before it has synced the name of a new log's only segment.
+    if (logEndOffset === this.#startOffset() && !this.#options.cleanShutdown) return false
+    if (logEndOffset <= this.#recoveryPoint) return true
+    const { baseOffset } = this.#segments.at(-1)!
+    return this.#recoveryPoint > baseOffset || this.#options.durableSegment === baseOffset
+  }
+
+  /**
+   * Logs lost segments below the recovery point. A crash may remove those above it. The log serves the other segments.
+   */
+  async #tellMissing(): Promise<void> {
+    const { traces, directory, logger } = this.#options
+    for (const { baseOffset, from, to } of await findMissing(this.#segments, traces, this.#options)) {
+      if (from >= this.#recoveryPoint) continue
+      const file = `${directory}/${fileName(baseOffset, LOG_SUFFIX)}`
+      logger.error(
+        'The file of a segment is missing, and consumers skip its records: if there is a copy, stop the broker and put it back',
+        { file, position: 0, from, to },
+      )
+    }
+  }
+
+  /** Closes all files after an error. The log on the disk stays as it is. */
+  abandon(): void {
+    for (const segment of this.#segments) segment.close()
+  }
+
+  async #readOrScan(): Promise<number> {
+    const { cleanShutdown, logger } = this.#options
+    if (cleanShutdown) {
+      const logEndOffset = await this.#readEnd()
+      if (logEndOffset !== null) return logEndOffset
+      logger.warn(
+        'A log was closed in order, but its last segment is damaged: checking how much of it is whole',
+        this.#fields(),
+      )
+    }
+    return this.#scanFrom(await this.#findStart())
+  }
+
+  async #findStart(): Promise<ScanStart> {
+    const { cleanShutdown, logFiles, logger } = this.#options
+    const holding = this.#segments.findLastIndex((segment) => segment.baseOffset < this.#recoveryPoint)
+    const first = cleanShutdown ? this.#segments.length - 1 : Math.max(0, holding)
+    const mark = readMark(logFiles)
+    if (mark === null || mark.baseOffset < this.#segments[first]!.baseOffset) return { first, mark: null }
+    if (!cleanShutdown && (await this.#isTrue(mark))) {
+      this.#recoveryPoint = Math.max(this.#recoveryPoint, mark.offset)
+      logger.debug('Checking a log from its mark on', { ...this.#fields(), offset: mark.offset })
+      return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === mark.baseOffset), mark }
+    }
+    // The indexes that the mark describes are about to be rebuilt.
+    removeMark(logFiles)
+    await logFiles.syncNames()
+    return { first, mark: null }
+  }
+
+  /** If so, loads the producers as of the mark. A log without a recovery point is scanned completely. */
+  async #isTrue(mark: RecoveryMark): Promise<boolean> {
+    const { producers, snapshots, leaderEpochs } = this.#derived
+    const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
+    if (segment === undefined || this.#recoveryPoint === 0 || leaderEpochs.isLost) return false
+    if (!(await isMarkOf(segment, this.#options.logFiles, mark))) return false
+    producers.clear()
+    return !mark.hasProducers || snapshots.load(producers, mark.offset) === mark.offset
+  }
+
+  /**
+   * The end offset of a log after an orderly close; null if the active segment shows that the close was not orderly.
+   */
+  async #readEnd(): Promise<number | null> {
+    const active = this.#segments.at(-1)!
+    const { logFiles, indexIntervalBytes } = this.#options
+    try {
+      await logFiles.openSegments.acquire(active, indexIntervalBytes)
+      active.activate()
+      active.unpin()
+    } catch (error) {
+      if (error instanceof CorruptLogError) return null
+      throw error
+    }
+    const { endOffset, position } = await active.readEnd()
+    if (position !== active.bytes || endOffset < this.#recoveryPoint) return null
+    const { producers, snapshots, leaderEpochs } = this.#derived
+    const snapshot = snapshots.load(producers, endOffset)
+    if (snapshot === null && (this.#segments.length > 1 || active.bytes > UNSTORED_BYTES_MAX)) {
+      this.#options.logger.warn(
+        'A log has no producer snapshot: its producers are read from all batches, which takes longer. There is nothing to do',
+        this.#fields(),
+      )
+    }
+    await this.#replay(snapshot ?? 0, this.#segments.length)
+    await this.#rebuildEpochs(this.#segments.length)
+    leaderEpochs.truncateFromEnd(endOffset + 1)
+    return endOffset
+  }
+
+  /** All batches below this offset were durable once. A gap there is from compaction, or damage. */
+  get #durableOffset(): number {
+    const { recoveryPoint, compactedOffset = 0 } = this.#options
+    return Math.max(this.#recoveryPoint, recoveryPoint, compactedOffset)
+  }
+
+  async #scanFrom({ first, mark }: ScanStart): Promise<number> {
+    const { producers, snapshots, leaderEpochs } = this.#derived
+    let logEndOffset = mark?.offset ?? this.#segments[first]!.baseOffset
+    if (mark === null) {
+      const storedAt = snapshots.load(producers, logEndOffset)
+      await this.#replay(storedAt ?? 0, first)
+      const isStored = storedAt === logEndOffset && logEndOffset < this.#recoveryPoint
+      if (!isStored && logEndOffset > 0) await this.#storeProducers(logEndOffset)
+    }
+    await this.#rebuildEpochs(first)
+    leaderEpochs.truncateFromEnd(logEndOffset)
+    let isWhole = true
+    for (let index = first; index < this.#segments.length && isWhole; index++) {
+      const segment = this.#segments[index]!
+      const isGap = segment.baseOffset > Math.max(logEndOffset, this.#durableOffset)
+      if (index > first && (isGap || segment.baseOffset < logEndOffset)) {
+        await this.#cutBefore(index, logEndOffset)
+        break
+      }
+      if (index > first) await this.#storeProducers(segment.baseOffset)
+      const scanned = await this.#scan(segment, index === first ? mark : null)
+      logEndOffset = scanned.endOffset
+      isWhole = scanned.isWhole
+      if (!isWhole) while (this.#segments.length > index + 1) await this.#cutLast(logEndOffset)
+    }
+    if (logEndOffset < this.#recoveryPoint) return this.#scanAgain(logEndOffset)
+    await this.#makeDurable(first, logEndOffset)
+    return logEndOffset
+  }
+
+  /**
+   * Writes the snapshot as of a segment's base offset again. The crash may have torn it, or may have left it in the memory of the
+   * kernel only. Once the segments before it are deleted, nothing else tells of the producers and open transactions in them.
+   */
+  async #storeProducers(offset: number): Promise<void> {
+    const { producers, snapshots } = this.#derived
+    this.#isUnsettled = true
+    const file = snapshots.take(producers, offset)
+    await this.#options.syncs.sync(file).finally(() => file.close())
+  }
+
+  /** For a log that ends below its recovery point: scans all segments and checks all checksums. */
+  #scanAgain(logEndOffset: number): Promise<number> {
+    const fields = { ...this.#fields(), recoveryPoint: this.#recoveryPoint, logEndOffset }
+    this.#options.logger.warn(
+      'A log has lost synced records at its end, so all of it is checked: other replicas have them. Look at the disk',
+      fields,
+    )
+    this.#recoveryPoint = 0
+    removeMark(this.#options.logFiles)
+    this.#isUnsettled = true
+    return this.#scanFrom({ first: 0, mark: null })
+  }
+
+  /**
+   * Rebuilds the indexes of the segment from its batches, from the mark on, and cuts the file behind the last whole
+   * batch.
+   */
+  async #scan(segment: Segment, mark: RecoveryMark | null): Promise<{ endOffset: number; isWhole: boolean }> {
+    const { indexIntervalBytes, nowMs } = this.#options
+    const fileBytes = segment.bytes
+    if (mark === null) segment.beginIndexes()
+    else segment.resumeIndexes(mark.indexes, { areFilesSure: false })
+    // OpenSegments may unload it before it is sealed.
+    segment.activate()
+    const from = mark?.position ?? 0
+    segment.bytes = from
+    segment.markedBytes = from
+    let endOffset = mark?.offset ?? segment.baseOffset
+    const aborted: AbortedTransaction[] = []
+    const range = { from, to: fileBytes, depth: 'whole' } as const
+    const checkedOffset = this.#options.isReplicated === true ? 0 : this.#recoveryPoint
+    const nextSegmentOffset = this.#segments[this.#segments.indexOf(segment) + 1]?.baseOffset ?? -1
+    const position = await segment.scan(range, (buffer, at, batchPosition) => {
+      if (!isNextBatch(buffer, at, { endOffset, checkedOffset })) return false
+      if (batchBaseOffset(buffer, at) > endOffset) {
+        const next = batchPosition + batchSize(buffer, at)
+        const nextOffset =
+          next === fileBytes ? nextSegmentOffset : (offsetAfter(buffer, at) ?? readBaseOffset(segment.open(), next))
+        const mayBeTorn = next < fileBytes && (next % SECTOR_BYTES) + BASE_OFFSET_BYTES > SECTOR_BYTES
+        if (isMisplaced(buffer, at, { endOffset, nextOffset, mayBeTorn })) return false
+      }
+      segment.add(indexedBatch(buffer, at), indexIntervalBytes)
+      this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
+      const ended = this.#derived.producers.applied(buffer, at, nowMs)
+      if (ended !== null) aborted.push(ended)
+      endOffset = batchLastOffset(buffer, at) + 1
+      return true
+    })
+    if (position < fileBytes) await this.#damagedFiles.keepEnd(segment, { from: position, to: fileBytes }, endOffset)
+    if (position < fileBytes) this.#isUnsettled = true
+    this.#options.onChecked?.(fileBytes - from)
+    segment.endAt(position)
+    await this.#restoreAborted(segment, { from: mark?.offset ?? segment.baseOffset, aborted })
+    return { endOffset, isWhole: position === fileBytes }
+  }
+
+  async #restoreAborted(
+    segment: Segment,
+    read: { readonly from: number; readonly aborted: readonly AbortedTransaction[] },
+  ): Promise<void> {
+    const { logFiles, syncs } = this.#options
+    const path = segment.path(TRANSACTION_INDEX_SUFFIX)
+    const file = await restoreTransactionIndex(logFiles, path, { ...read, baseOffset: segment.baseOffset })
+    if (file !== null) await syncs.sync(file).finally(() => file.close())
+  }
+
+  /** Applies the batches from `offset` on to the producers, for the segments before index `end`. Reads only headers. */
+  async #replay(offset: number, end: number): Promise<void> {
+    for (let index = 0; index < end; index++) {
+      const segment = this.#segments[index]!
+      const next = this.#segments[index + 1]
+      if (next !== undefined && next.baseOffset <= offset) continue
+      const range = { offset, endOffset: Number.POSITIVE_INFINITY, nowMs: this.#options.nowMs }
+      await replayProducers(segment, range, this.#derived.producers)
+    }
+  }
+
+  /** If the file of the leader epochs is lost, reads them from the batches of the segments before index `end`. */
+  async #rebuildEpochs(end: number): Promise<void> {
+    const { leaderEpochs } = this.#derived
+    if (!leaderEpochs.isLost || end === 0) return
+    this.#options.logger.warn(
+      'The leader epochs of a log are lost: they are read from its batches. There is nothing to do',
+      this.#fields(),
+    )
+    for (const segment of this.#segments.slice(0, end)) {
+      await segment.scan({ from: 0, to: segment.writtenBytes, depth: 'headers' }, (buffer, at) => {
+        leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
+        return true
+      })
+    }
+  }
+
+  async #cutBefore(index: number, logEndOffset: number): Promise<void> {
+    const segment = this.#segments[index]!
+    const fields = { ...this.#fields(), segment: segment.baseOffset, logEndOffset }
+    this.#options.logger.warn(
+      'Removed the segments behind a gap in the log: those that may be needed are kept in files, which are named next',
+      fields,
+    )
+    while (this.#segments.length > index) await this.#cutLast(logEndOffset)
+  }
+
+  /** Removes the last segment. Keeps its file aside if its records may have been acknowledged. */
+  async #cutLast(logEndOffset: number): Promise<void> {
+    await this.#damagedFiles.keepSegment(this.#segments.at(-1)!, logEndOffset)
+    await this.#drop(this.#segments.length - 1)
+  }
+
+  /** Syncs the scanned segments. Seals and closes all of them except the active one. */
+  async #makeDurable(first: number, logEndOffset: number): Promise<void> {
+    const { syncs } = this.#options
+    for (const segment of this.#segments.slice(first)) {
+      const isActive = segment === this.#segments.at(-1)
+      const isDurable = logEndOffset === this.#recoveryPoint || segment.baseOffset === this.#options.durableSegment
+      if (isActive && !this.#isUnsettled && isDurable) continue
+      segment.pin()
+      // The segments before it are durable by now.
+      const offset = Math.max(this.#recoveryPoint, segment.baseOffset)
+      await syncOrNote(segment.open(), { ...this.#options, offset }).finally(() => segment.unpin())
+      if (isActive) continue
+      const files = segment.seal()
+      try {
+        for (const file of files) await syncs.sync(file)
+      } finally {
+        for (const file of files) file.close()
+      }
+      segment.deactivate()
+      segment.unload()
+    }
+  }
+
+  /** For a log that ends below its start offset: no record is needed any more, so the log begins again empty. */
+  async #beginAnew(logEndOffset: number): Promise<void> {
+    const { logFiles, logStartOffset, nowMs, logger } = this.#options
+    this.#isUnsettled = true
+    if (this.#segments.length > 0) {
+      logger.warn(
+        'A log has only records that were deleted: it continues empty, from its start offset on. There is nothing to do',
+        {
+          ...this.#fields(),
+          logEndOffset,
+        },
+      )
+    } else if (this.#recoveryPoint > logStartOffset) {
+      const lost = { from: logStartOffset, to: this.#recoveryPoint }
+      logger.error(
+        'All files of a log are missing, and it continues empty: without other replicas its records are lost. Find out what has removed the files',
+        {
+          ...this.#fields(),
+          ...lost,
+        },
+      )
+    }
+    while (this.#segments.length > 0) await this.#drop(this.#segments.length - 1)
+    this.#derived.producers.clear()
+    this.#derived.snapshots.removeAll()
+    this.#derived.leaderEpochs.clear()
+    this.#segments.push(Segment.create(logFiles, { baseOffset: logStartOffset, nowMs }))
+  }
+
+  async #drop(index: number): Promise<void> {
+    this.#isUnsettled = true
+    const [segment] = this.#segments.splice(index, 1)
+    segment!.retire()
+    for (const path of segment!.takeRemovable()) await this.#options.disk.removeTree(path)
+  }
+
+  #startOffset(): number {
+    return Math.max(this.#options.logStartOffset, this.#segments[0]!.baseOffset)
+  }
+
+  #fields(): { directory: string } {
+    return { directory: this.#options.directory }
+  }
+}
+
+interface Expected {
+  readonly endOffset: number
+  /** Checksums are checked from this offset on. */
+  readonly checkedOffset: number
+}
+
+/** Offsets must increase. Gaps are allowed, because compaction leaves them. */
+function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: Expected): boolean {
+  if (batchBaseOffset(buffer, at) < endOffset || batchLastOffsetDelta(buffer, at) < 0) return false
+  return batchLastOffset(buffer, at) < checkedOffset || checkCrc(buffer, at)
+}
+
+/**
+ * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
+ * a log that kept this batch would seem longer than the other replicas and win an election.
+ *
+ * `mayBeTorn`: the successor's offset spans two sectors, and a power failure may have kept only one. That lowers it, so only an exact
+ * fit counts.
+ */
+function isMisplaced(
+  buffer: Buffer,
+  at: number,
+  { endOffset, nextOffset, mayBeTorn }: { endOffset: number; nextOffset: number; mayBeTorn: boolean },
+): boolean {
+  if (mayBeTorn) return nextOffset === endOffset + batchLastOffsetDelta(buffer, at) + 1
+  return nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
+}
+
+/** The base offset of the next batch; null if its header is not in the buffer. */
+function offsetAfter(buffer: Buffer, at: number): number | null {
+  const next = at + batchSize(buffer, at)
+  return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : null
+}
+
+/** −1 if the file has no complete header at this position. Throws DiskError. */
+function readBaseOffset(file: DiskFile, position: number): number {
+  const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
+  return file.readSync(header, position) === BATCH_OVERHEAD ? batchBaseOffset(header, 0) : -1
+}

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { type Deferred, deferred } from '@ottla/base'
+import { type ObjectFailure, ObjectStoreError } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { RepeatedRequests } from './hedged-requests.ts'
+
+/** Requests end when the test says so. */
+function world() {
+  const time = new FakeTime({ isAlone: true })
+  const sent: (Deferred<string> & { signal: AbortSignal })[] = []
+  const requests = new RepeatedRequests({ clock: time, timers: time })
+  const outcomes: string[] = []
+  const run = (): void => {
+    const send = (signal: AbortSignal): Promise<string> => {
+      const request = { ...deferred<string>(), signal }
+      sent.push(request)
+      return request.promise
+    }
+    requests.run(7, send).then(
+      (answer) => outcomes.push(answer),
+      (error: Error) => outcomes.push(error.message),
+    )
+  }
+  const fail = async (index: number, failure: ObjectFailure): Promise<void> => {
+    sent[index]!.reject(new ObjectStoreError(`${failure} ${index}`, failure))
+    await time.settle()
+  }
+  return { time, sent, run, fail, outcomes }
+}
+
+describe('RepeatedRequests', () => {
+  test('a request that hangs is sent again, and ended when the next one is answered', async () => {
+    const { time, sent, run, outcomes } = world()
+    run()
+    await time.run(900)
+    assert.equal(sent.length, 1)
+    await time.run(200)
+    assert.equal(sent.length, 2)
+    sent[1]!.resolve('answer')
+    await time.settle()
+    assert.deepEqual(outcomes, ['answer'])
+    assert.ok(sent.every(({ signal }) => signal.aborted))
+    assert.equal(time.pendingTimers, 0)
+  })
+
+  test('a request succeeds soon after an outage that has swallowed several hedged requests', async () => {
+    const { time, sent, run, outcomes } = world()
+    run()
+    await time.run(6_000)
+    const swallowed = sent.length
+    await time.run(1_100)
+    assert.deepEqual([swallowed, sent.length], [3, 4])
+    sent[3]!.resolve('answer')
+    await time.settle()
+    assert.deepEqual(outcomes, ['answer'])
+  })
+
+  test('while the store is unavailable, five requests are sent at most, and the second failure is final', async () => {
+    const { time, sent, run, fail, outcomes } = world()
+    run()
+    await time.run(60_000)
+    assert.equal(sent.length, 5)
+    await fail(1, 'unavailable')
+    assert.deepEqual(outcomes, [])
+    await fail(2, 'unavailable')
+    assert.deepEqual(outcomes, ['unavailable 2'])
+    assert.ok(sent.every(({ signal }) => signal.aborted))
+  })
+
+  test('an error that tells something about the object is an answer', async () => {
+    const { time, run, fail, outcomes } = world()
+    run()
+    await time.run(1_500)
+    await fail(1, 'absent')
+    assert.deepEqual(outcomes, ['absent 1'])
+    assert.equal(time.pendingTimers, 0)
+  })
+
+  test('an error of the only request is told at once', async () => {
+    const { time, run, fail, outcomes } = world()
+    run()
+    await fail(0, 'unavailable')
+    assert.deepEqual(outcomes, ['unavailable 0'])
+    assert.equal(time.pendingTimers, 0)
+  })
+
+  test('where all requests take long, they have more time', async () => {
+    const { time, sent, run } = world()
+    for (let count = 0; count < 5; count++) {
+      run()
+      await time.run(900)
+      sent.at(-1)!.resolve('answer')
+      await time.settle()
+    }
+    sent.length = 0
+    run()
+    await time.run(3_500)
+    assert.equal(sent.length, 1)
+    await time.run(200)
+    assert.equal(sent.length, 2)
+  })
+})

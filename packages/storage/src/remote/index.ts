@@ -1,0 +1,28 @@
+/** Segments and manifests in an object store. */
+export type { RepeatedRequestsOptions } from './hedged-requests.ts'
+export { type Chapter, MANIFEST_NAME, type Manifest, ManifestError, parseManifest } from './manifest.ts'
+export { ManifestObjects, MissingChapterError, type StoredManifest } from './manifest-objects.ts'
+export { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
+export { chainFrom, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
+export {
+  coveredEndOffset,
+  epochsBelow,
+  epochsBetween,
+  type PartSizes,
+  type RemoteSegment,
+  segmentFrom,
+  segmentsBelow,
+  segmentsFrom,
+  sharedEndOffset,
+} from './remote-segments.ts'
+export { copySegment, OpenedSegment, objectBytes, producersOf } from './segment-object.ts'
+export { probeAtStartup } from './startup-probe.ts'
+export { TimedStore } from './timed-store.ts'
+export {
+  DESCRIPTOR_NAME,
+  foldersIn,
+  formatDescriptor,
+  ORIGIN_NAME,
+  readDescriptor,
+  type TopicDescriptor,
+} from './topic-descriptor.ts'

@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { bytesSource } from '@ottla/base/objects'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { systemTimers } from '@ottla/base/time'
+import { type Chapter, formatManifest, MANIFEST_NAME } from './manifest.ts'
+import { ManifestObjects } from './manifest-objects.ts'
+import { objectName } from './object-names.ts'
+import { type RemoteSegment, segmentsBelow, segmentsFrom } from './remote-segments.ts'
+
+const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
+
+function segmentAt(startOffset: number, length: number, leaderEpoch = 1): RemoteSegment {
+  const name = objectName({ firstOffset: startOffset, leaderEpoch, random: `${length}`, kind: 'segment' })
+  const epochs = [{ epoch: leaderEpoch, startOffset }]
+  const range = { baseOffset: startOffset, startOffset, endOffset: startOffset + length }
+  return { name, ...range, epochs, maxTimestamp: 7, retentionTimeMs: 8, sizes: SIZES }
+}
+
+function world(chapterSegments: number) {
+  const store = new MemoryObjectStore()
+  const random = seededRandom('chapters')
+  const options = { store, keyOf: (name: string) => name, random, timers: systemTimers }
+  const objects = new ManifestObjects({ ...options, chapterSegments: () => chapterSegments })
+  const names = async () => (await store.list('')).map(({ key }) => key).filter((key) => key.endsWith('.chapter'))
+  return { store, random, objects, names }
+}
+
+test('whatever is copied, deleted and cut off, the manifest is read as it was written', async () => {
+  for (let round = 0; round < 60; round++) {
+    const { objects, random } = world(1 + (round % 4))
+    let segments: readonly RemoteSegment[] = []
+    let chapters: readonly Chapter[] = []
+    let version: string | null = null
+    for (let write = 0, end = 0; write < 40; write++) {
+      const start = segments[0]?.startOffset ?? end
+      for (let count = random.below(5); count > 0; count--) {
+        const next = segmentAt(end, 1 + random.below(5), write)
+        segments = [...segments, next]
+        end = next.endOffset
+      }
+      if (random.below(3) === 0) segments = segmentsFrom(segments, start + random.below(20))
+      if (random.below(5) === 0) {
+        end = Math.max(segments[0]?.startOffset ?? 0, end - random.below(30))
+        segments = segmentsBelow(segments, end)
+      }
+      const condition = version === null ? { onlyIfAbsent: true } : { ifMatch: version }
+      const written = await objects.write(
+        { write: `${write}`, leaderEpoch: write, startOffset: 0, chapters, segments },
+        condition,
+      )
+      const read = await objects.read(random.below(2) === 0 ? chapters : [])
+      assert.deepEqual(read, written)
+      assert.deepEqual(read!.manifest.segments, segments)
+      chapters = written.manifest.chapters
+      version = written.version
+    }
+  }
+})
+
+test('what each copy writes is a small part of the whole list', async () => {
+  const { objects, store } = world(10)
+  let stored = await objects.write(
+    { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments: [] },
+    { onlyIfAbsent: true },
+  )
+  for (let count = 0; count < 500; count++) {
+    const { manifest, version } = stored
+    const segments = [...manifest.segments, segmentAt(count, 1)]
+    stored = await objects.write({ ...manifest, segments }, { ifMatch: version })
+  }
+  assert.equal(stored.manifest.chapters.length, 49)
+  const { size } = await store.get(MANIFEST_NAME, { position: 0, bytesMax: 1 })
+  const whole = await formatManifest({ ...stored.manifest, chapters: [] }, async () => {})
+  assert.ok(size < whole.length / 8, `${size} of ${whole.length} bytes`)
+})
+
+test('a long manifest of an earlier version gets its chapters with the next writes', async () => {
+  const { objects, store, names } = world(10)
+  const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
+  const content = await formatManifest(
+    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    async () => {},
+  )
+  await store.put(MANIFEST_NAME, bytesSource(content))
+  const counts: number[] = []
+  for (let write = 0; write < 4; write++) {
+    const { manifest, version } = (await objects.read([]))!
+    assert.deepEqual(manifest.segments, segments)
+    await objects.write(manifest, { ifMatch: version })
+    counts.push((await names()).length)
+  }
+  assert.deepEqual(counts, [4, 8, 9, 9])
+})
+
+test('no chapters are written while brokers may not know them', async () => {
+  const { objects, names } = world(Infinity)
+  const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
+  await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
+  assert.deepEqual(await names(), [])
+})
+
+test('a reader whose chapters are deleted meanwhile reads again, and a chapter that is lost is told', async () => {
+  const { objects, store, names } = world(2)
+  const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
+  const first = await objects.write(
+    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    { onlyIfAbsent: true },
+  )
+  const get = store.get.bind(store)
+  store.get = async (key, range) => {
+    if (key === MANIFEST_NAME) return await get(key, range)
+    store.get = get
+    const manifest = { ...first.manifest, segments: segments.slice(4) }
+    await objects.write(manifest, { ifMatch: first.version })
+    await store.delete((await names()).slice(0, 2))
+    return await get(key, range)
+  }
+  assert.deepEqual((await objects.read([]))!.manifest.segments, segments.slice(4))
+  await store.delete(await names())
+  await assert.rejects(objects.read([]), /Cannot read "manifest.ndjson": a chapter is missing: .*\.chapter/)
+})

@@ -1,0 +1,152 @@
+/** Reads and writes the manifest of a partition with its chapters (manifest.ts) in an object store. */
+
+import { type Random, randomUuid } from '@ottla/base'
+import { bytesSource, hasFailed } from '@ottla/base/objects'
+import { nextTurn, type Timers } from '@ottla/base/time'
+import {
+  type Chapter,
+  chaptersOf,
+  formatChapter,
+  formatManifest,
+  joinManifest,
+  MANIFEST_NAME,
+  type Manifest,
+  ManifestError,
+  parseChapter,
+  parseManifest,
+  segmentsBehind,
+} from './manifest.ts'
+import { objectName } from './object-names.ts'
+import type { RemoteSegment } from './remote-segments.ts'
+import type { TimedStore } from './timed-store.ts'
+
+const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
+/** Chapters that are read or written at the same time. If a manifest needs more new ones, the next writes make them. */
+const AT_ONCE_MAX = 4
+
+export interface StoredManifest {
+  readonly manifest: Manifest
+  /** Of the object. */
+  readonly version: string
+}
+
+/** As after a rollback of the manifest to a version whose oldest chapter has expired since. */
+export class MissingChapterError extends ManifestError {
+  /** The manifest with only the segments that it lists itself. */
+  readonly rest: StoredManifest
+
+  constructor(message: string, rest: StoredManifest) {
+    super(message)
+    this.rest = rest
+  }
+}
+
+export interface ManifestObjectsOptions {
+  readonly store: Pick<TimedStore, 'get' | 'put'>
+  readonly keyOf: (name: string) => string
+  readonly random: Random
+  readonly timers: Timers
+  /** The segments of a chapter. Infinity while the cluster may have brokers that do not know chapters. */
+  readonly chapterSegments: () => number
+}
+
+export class ManifestObjects {
+  readonly #options: ManifestObjectsOptions
+  readonly #turn = (): Promise<void> => nextTurn(this.#options.timers)
+
+  constructor(options: ManifestObjectsOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Null if there is none. `known`: chapters that were read before, and need not be read again. Rejects with ObjectStoreError and
+   * ManifestError.
+   */
+  async read(known: readonly Chapter[]): Promise<StoredManifest | null> {
+    const { store, keyOf } = this.#options
+    const key = keyOf(MANIFEST_NAME)
+    for (let earlier: string | null = null; ; ) {
+      const found = await store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX }).catch((error: unknown) => {
+        if (hasFailed(error, 'absent')) return null
+        throw error
+      })
+      if (found === null) return null
+      const { content, version } = found
+      const root = await parseManifest(content, key, this.#turn)
+      try {
+        const names = root.chapters.map(({ name }) => name)
+        const chapters = await inGroups(names, async (name) => {
+          return known.find((one) => one.name === name) ?? { name, segments: await this.#readChapter(keyOf(name)) }
+        })
+        return { manifest: joinManifest(root, chapters, key), version }
+      } catch (error) {
+        if (!hasFailed(error, 'absent')) throw error
+        // The leader may have written the manifest without this chapter meanwhile.
+        if (version === earlier) {
+          const message = `Cannot read "${key}": a chapter is missing: ${(error as Error).message}`
+          throw new MissingChapterError(message, { manifest: { ...root, chapters: [] }, version })
+        }
+        earlier = version
+      }
+    }
+  }
+
+  async #readChapter(key: string): Promise<readonly RemoteSegment[]> {
+    const { content } = await this.#options.store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX })
+    return await parseChapter(content, key, this.#turn)
+  }
+
+  /**
+   * Writes the manifest if the condition holds; of its chapters, those that still fit, and perhaps new ones. Resolves with what is there
+   * then. Rejects with ObjectStoreError.
+   */
+  async write(
+    manifest: Manifest,
+    condition: { readonly onlyIfAbsent: boolean } | { readonly ifMatch: string },
+  ): Promise<StoredManifest> {
+    const { store, keyOf } = this.#options
+    const kept = chaptersOf(manifest.segments, manifest.chapters)
+    const added = await inGroups(this.#full(segmentsBehind(kept, manifest.segments)), async (segments) => {
+      return await this.#writeChapter(segments, manifest.leaderEpoch)
+    })
+    const written = { ...manifest, chapters: [...kept, ...added] }
+    const content = await formatManifest(written, this.#turn)
+    return { manifest: written, version: await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition) }
+  }
+
+  /** Stores a manifest of these segments under a name of its own, which it resolves with. Rejects with ObjectStoreError. */
+  async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
+    const { store, keyOf, random } = this.#options
+    const [write, { startOffset }] = [randomUuid(random), segments[0]!]
+    const name = objectName({ firstOffset: startOffset, leaderEpoch, random: write, kind: 'quarantine' })
+    const content = await formatManifest({ write, leaderEpoch, startOffset, chapters: [], segments }, this.#turn)
+    await store.put(keyOf(name), bytesSource(content))
+    return name
+  }
+
+  /** The newest segments stay in the manifest: what an unclean election cuts off is mostly there. */
+  #full(segments: readonly RemoteSegment[]): readonly (readonly RemoteSegment[])[] {
+    const length = this.#options.chapterSegments()
+    const count = Math.min(AT_ONCE_MAX, Math.floor(segments.length / length) - 1)
+    return Array.from({ length: Math.max(0, count) }, (_, at) => segments.slice(at * length, (at + 1) * length))
+  }
+
+  async #writeChapter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<Chapter> {
+    const { store, keyOf, random } = this.#options
+    const firstOffset = segments[0]!.startOffset
+    const name = objectName({ firstOffset, leaderEpoch, random: randomUuid(random), kind: 'chapter' })
+    await store.put(keyOf(name), bytesSource(await formatChapter(segments, this.#turn)))
+    return { name, segments }
+  }
+}
+
+async function inGroups<Item, Result>(
+  items: readonly Item[],
+  act: (item: Item) => Promise<Result>,
+): Promise<readonly Result[]> {
+  const results: Result[] = []
+  for (let at = 0; at < items.length; at += AT_ONCE_MAX) {
+    results.push(...(await Promise.all(items.slice(at, at + AT_ONCE_MAX).map(act))))
+  }
+  return results
+}

@@ -1,0 +1,250 @@
+/**
+ * Owns the form of the manifest of a partition: the object that says which other objects have its records. Pure; manifest-objects.ts reads
+ * and writes it.
+ *
+ * A partition may have tens of thousands of segments. So the manifest does not name the older ones itself, but objects that do, its chapters.
+ * These never change. What a write costs does not grow with the partition.
+ *
+ * All these objects have a line of JSON for themselves, and then one for each thing that they name:
+ *
+ * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700 }`, the chapters as
+ *   `["name", endOffset]`, and the newer segments. Without chapters it has version 1, and no `chapters`; then it has `startOffset`
+ *   only if it has no segments, and earlier releases leave it out.
+ * - chapter: `{ "version": 1, "segments": 500 }`, and its segments
+ *
+ * `write` is different in each write, so a leader that has lost the answer to a write sees whether it happened. A segment is an array with
+ * the fields of `RemoteSegment`, in their order; epochs are pairs. Long lists are read and written in slices.
+ *
+ * Rules:
+ * - Only the leader writes it, and only in place of the version that it has read. A leader that finds a later leader epoch has been
+ *   replaced, and writes no more.
+ * - Records below `startOffset` do not count, though a chapter has their segments.
+ */
+import { assert } from '@ottla/base'
+import { type RemoteSegment, segmentFrom, segmentsFrom } from './remote-segments.ts'
+
+export interface Chapter {
+  readonly name: string
+  /** As they were when it was written: later the first ones may not count any more. */
+  readonly segments: readonly RemoteSegment[]
+}
+
+export interface Manifest {
+  readonly write: string
+  readonly leaderEpoch: number
+  /** Where the partition begins if there are no segments; otherwise, or if that is not known, 0. */
+  readonly startOffset: number
+  /** These have the first segments. */
+  readonly chapters: readonly Chapter[]
+  /** All that count. */
+  readonly segments: readonly RemoteSegment[]
+}
+
+/** What the manifest itself has. */
+export interface ManifestRoot extends Pick<Manifest, 'write' | 'leaderEpoch' | 'startOffset'> {
+  readonly chapters: readonly { readonly name: string; readonly endOffset: number }[]
+  /** Those behind the chapters. */
+  readonly segments: readonly RemoteSegment[]
+}
+
+export const MANIFEST_NAME = 'manifest.ndjson'
+const PLAIN_VERSION = 1
+const VERSION = 2
+const CHAPTER_VERSION = 1
+/** A slice takes about a millisecond. */
+const LINES_PER_TURN_MAX = 500
+
+export class ManifestError extends Error {
+  override readonly name = 'ManifestError'
+}
+
+/** Lets other work run between two slices. */
+export type Turn = () => Promise<void>
+
+/** Those of the chapters that have the first of these segments: the others were cut off, or do not count any more. */
+export function chaptersOf(segments: readonly RemoteSegment[], known: readonly Chapter[]): readonly Chapter[] {
+  return known.filter((chapter) => {
+    const last = chapter.segments.at(-1)!
+    const found = segmentFrom(segments, last.endOffset - 1)
+    // Lists are cut at their ends only. So if the last segment is there up to its end, those before it are, from `startOffset` on.
+    return found?.name === last.name && found.endOffset === last.endOffset
+  })
+}
+
+/** The segments that the manifest itself names. */
+export function segmentsBehind(
+  chapters: readonly Chapter[],
+  segments: readonly RemoteSegment[],
+): readonly RemoteSegment[] {
+  return segmentsFrom(segments, chapters.at(-1)?.segments.at(-1)?.endOffset ?? 0)
+}
+
+export function formatManifest(manifest: Manifest, turn: Turn): Promise<Buffer> {
+  const { write, leaderEpoch, chapters, segments } = manifest
+  const own = segmentsBehind(chapters, segments)
+  if (chapters.length === 0) {
+    const start = own.length === 0 && { startOffset: manifest.startOffset }
+    return formatLines([{ version: PLAIN_VERSION, write, leaderEpoch, ...start, segments: own.length }], own, turn)
+  }
+  const { startOffset } = segments[0]!
+  const counts = { chapters: chapters.length, segments: own.length }
+  const named = chapters.map(({ name, segments: its }) => [name, its.at(-1)!.endOffset])
+  return formatLines([{ version: VERSION, write, leaderEpoch, startOffset, ...counts }, ...named], own, turn)
+}
+
+export function formatChapter(segments: readonly RemoteSegment[], turn: Turn): Promise<Buffer> {
+  return formatLines([{ version: CHAPTER_VERSION, segments: segments.length }], segments, turn)
+}
+
+async function formatLines(first: readonly unknown[], segments: readonly RemoteSegment[], turn: Turn): Promise<Buffer> {
+  const slices = [Buffer.from(first.map((line) => `${JSON.stringify(line)}\n`).join(''))]
+  for (let from = 0; from < segments.length; from += LINES_PER_TURN_MAX) {
+    if (from > 0) await turn()
+    const slice = segments.slice(from, from + LINES_PER_TURN_MAX).map((segment, index) => {
+      const { baseOffset, startOffset, endOffset } = segment
+      const isBehind = (segments[from + index - 1]?.endOffset ?? 0) <= startOffset
+      const isValid = isBehind && baseOffset <= startOffset && startOffset < endOffset
+      assert(isValid, 'A manifest names segments in their order')
+      return `${JSON.stringify(fieldsOf(segment))}\n`
+    })
+    slices.push(Buffer.from(slice.join('')))
+  }
+  return Buffer.concat(slices)
+}
+
+function fieldsOf(segment: RemoteSegment): readonly unknown[] {
+  const { log, offsetIndex, timeIndex, aborted, producers } = segment.sizes
+  return [
+    segment.name,
+    segment.baseOffset,
+    segment.startOffset,
+    segment.endOffset,
+    segment.epochs.map(({ epoch, startOffset }) => [epoch, startOffset]),
+    segment.maxTimestamp,
+    segment.retentionTimeMs,
+    [log, offsetIndex, timeIndex, aborted, producers],
+  ]
+}
+
+/** `key` is for the message of a ManifestError. */
+export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Promise<ManifestRoot> {
+  const lines = new Lines(bytes, key)
+  const head = lines.next()
+  const isKnown = isRecord(head) && [PLAIN_VERSION, VERSION].includes(head['version'] as number)
+  if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is no manifest that this version knows`)
+  const { write, leaderEpoch, startOffset = 0, chapters: chapterCount = 0, segments: count } = head
+  const areWhole = isWhole(leaderEpoch) && isWhole(startOffset) && isWhole(chapterCount) && isWhole(count)
+  if (typeof write !== 'string' || !areWhole) throw new ManifestError(`Cannot read "${key}": it lacks a field`)
+  const chapters = Array.from({ length: Math.min(chapterCount, bytes.length) }, () => {
+    const line = lines.next()
+    const [name, endOffset] = Array.isArray(line) ? (line as unknown[]) : []
+    if (typeof name === 'string' && isWhole(endOffset)) return { name, endOffset }
+    throw new ManifestError(`Cannot read "${key}": a chapter is not valid`)
+  })
+  const afterOffset = chapters.at(-1)?.endOffset ?? 0
+  return {
+    write,
+    leaderEpoch,
+    startOffset,
+    chapters,
+    segments: await parseSegments(lines, { count, afterOffset }, turn),
+  }
+}
+
+/** As `parseManifest`. */
+export async function parseChapter(bytes: Buffer, key: string, turn: Turn): Promise<readonly RemoteSegment[]> {
+  const lines = new Lines(bytes, key)
+  const head = lines.next()
+  if (!isRecord(head) || head['version'] !== CHAPTER_VERSION || !isWhole(head['segments'])) {
+    throw new ManifestError(`Cannot read "${key}": it is no chapter that this version knows`)
+  }
+  return parseSegments(lines, { count: head['segments'], afterOffset: 0 }, turn)
+}
+
+/** Joins what was read. Throws ManifestError if the chapters do not follow each other. */
+export function joinManifest(root: ManifestRoot, chapters: readonly Chapter[], key: string): Manifest {
+  const { write, leaderEpoch, startOffset } = root
+  const lists = [...chapters.map(({ segments }) => segments), root.segments].filter(({ length }) => length > 0)
+  const areJoined = lists.every((list, at) => at === 0 || list[0]!.startOffset >= lists[at - 1]!.at(-1)!.endOffset)
+  const areWhole = root.chapters.every(({ endOffset }, at) => chapters[at]!.segments.at(-1)?.endOffset === endOffset)
+  if (!areJoined || !areWhole) throw new ManifestError(`Cannot read "${key}": its chapters do not fit`)
+  const segments = segmentsFrom(lists.flat(), startOffset)
+  return { write, leaderEpoch, startOffset: segments.length === 0 ? startOffset : 0, chapters, segments }
+}
+
+async function parseSegments(
+  lines: Lines,
+  { count, afterOffset }: { readonly count: number; readonly afterOffset: number },
+  turn: Turn,
+): Promise<readonly RemoteSegment[]> {
+  const segments: RemoteSegment[] = []
+  while (!lines.isOver) {
+    const segment = segmentOf(lines.next())
+    const isNext = segment !== null && segment.startOffset >= (segments.at(-1)?.endOffset ?? afterOffset)
+    if (!isNext) throw new ManifestError(`Cannot read "${lines.key}": segment ${segments.length} is not valid`)
+    segments.push(segment)
+    if (segments.length % LINES_PER_TURN_MAX === 0) await turn()
+  }
+  if (segments.length === count) return segments
+  throw new ManifestError(`Cannot read "${lines.key}": it has ${segments.length} of ${count} segments`)
+}
+
+/** The lines of an object. The text of all of them at once would take long. */
+class Lines {
+  readonly key: string
+  readonly #bytes: Buffer
+  #at = 0
+
+  constructor(bytes: Buffer, key: string) {
+    this.#bytes = bytes
+    this.key = key
+  }
+
+  get isOver(): boolean {
+    return this.#at >= this.#bytes.length
+  }
+
+  /** Null if there is no whole one. */
+  next(): unknown {
+    const end = this.#bytes.indexOf('\n', this.#at)
+    const text = end < 0 ? 'null' : this.#bytes.toString('utf8', this.#at, end)
+    this.#at = end < 0 ? this.#bytes.length : end + 1
+    try {
+      return JSON.parse(text)
+    } catch (error) {
+      throw new ManifestError(`Cannot read "${this.key}": it is no JSON`, { cause: error })
+    }
+  }
+}
+
+function segmentOf(fields: unknown): RemoteSegment | null {
+  if (!Array.isArray(fields) || fields.length !== 8) return null
+  const [name, baseOffset, startOffset, endOffset, epochs, maxTimestamp, retentionTimeMs, sizes] = fields as unknown[]
+  if (typeof name !== 'string' || !isWhole(baseOffset) || !isWhole(startOffset) || !isWhole(endOffset)) return null
+  if (startOffset < baseOffset || endOffset <= startOffset) return null
+  if (typeof maxTimestamp !== 'number' || typeof retentionTimeMs !== 'number') return null
+  if (!areNumbers(sizes, 5) || !Array.isArray(epochs) || !epochs.every((pair) => areNumbers(pair, 2))) return null
+  const [log, offsetIndex, timeIndex, aborted, producers] = sizes as [number, number, number, number, number]
+  return {
+    name,
+    baseOffset,
+    startOffset,
+    endOffset,
+    epochs: (epochs as [number, number][]).map(([epoch, start]) => ({ epoch, startOffset: start })),
+    maxTimestamp,
+    retentionTimeMs,
+    sizes: { log, offsetIndex, timeIndex, aborted, producers },
+  }
+}
+
+function areNumbers(value: unknown, length: number): value is readonly number[] {
+  return Array.isArray(value) && value.length === length && value.every(isWhole)
+}
+
+function isWhole(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isRecord(value: unknown): value is { readonly [name: string]: unknown } {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Deferred, deferred } from '@ottla/base'
+import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
+
+/** A store whose answers the test holds. */
+function world({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
+  const asked: { readonly position: number; readonly answer: Deferred<ObjectPart> }[] = []
+  const contents: Buffer[] = []
+  const get = (_: string, { position }: ObjectRange): Promise<ObjectPart> => {
+    const answer = deferred<ObjectPart>()
+    asked.push({ position, answer })
+    return answer.promise
+  }
+  const chunks = new ObjectChunks({
+    store: { get },
+    bytesMax: chunksMax * CHUNK_BYTES,
+    readsMax: () => readsMax,
+    waitingMax,
+  })
+  const object = { key: 'a', bytes: 20 * CHUNK_BYTES }
+  const time = new FakeTime()
+  const answer = async (index: number): Promise<void> => {
+    await time.settle()
+    const { position, answer: waiting } = asked[index]!
+    const content = Buffer.alloc(CHUNK_BYTES, position / CHUNK_BYTES + 1)
+    contents.push(content)
+    waiting.resolve({ content, size: object.bytes, version: '1' })
+  }
+  const read = async (position: number, bytes = 10): Promise<number[]> => {
+    const into = Buffer.alloc(bytes)
+    await chunks.read(object, into, position)
+    return [...new Set(into)]
+  }
+  return { time, asked, contents, answer, read, positions: () => asked.map(({ position }) => position / CHUNK_BYTES) }
+}
+
+test('readers of one chunk share its request, and later ones find it in memory', async () => {
+  const { read, answer, positions } = world()
+  const reads = [read(5), read(9)]
+  await answer(0)
+  assert.deepEqual(await Promise.all(reads), [[1], [1]])
+  assert.deepEqual(await read(100), [1])
+  assert.deepEqual(positions(), [0])
+})
+
+test('a read over the end of a chunk has the bytes of both', async () => {
+  const { read, answer } = world()
+  const reading = read(CHUNK_BYTES - 5)
+  await answer(0)
+  await answer(1)
+  assert.deepEqual(await reading, [1, 2])
+})
+
+test('who reads in order finds the next chunks on their way', async () => {
+  const { read, answer, positions, time } = world()
+  const first = read(0)
+  await answer(0)
+  await first
+  const second = read(CHUNK_BYTES)
+  await time.settle()
+  assert.deepEqual(positions(), [0, 1, 2, 3])
+  await answer(1)
+  await second
+})
+
+test('few requests run at a time, few wait, and the rest is refused', async () => {
+  const { read, answer, positions } = world({ readsMax: 1, waitingMax: 1 })
+  const [first, second] = [read(0), read(10 * CHUNK_BYTES)]
+  await assert.rejects(read(15 * CHUNK_BYTES), (error) => {
+    return error instanceof ObjectStoreError && error.failure === 'unavailable'
+  })
+  assert.deepEqual(positions(), [0])
+  await answer(0)
+  await first
+  await answer(1)
+  assert.deepEqual(await second, [11])
+})
+
+test('a failed request is not remembered', async () => {
+  const { read, answer, asked, time } = world()
+  const failing = read(0)
+  await time.settle()
+  asked[0]!.answer.reject(new ObjectStoreError('gone for a moment', 'unavailable'))
+  await assert.rejects(failing, /for a moment/)
+  const again = read(0)
+  await answer(1)
+  assert.deepEqual(await again, [1])
+})
+
+test('the chunks that were not used for longest make room', async () => {
+  const { read, answer, positions } = world({ chunksMax: 2 })
+  for (const [index, chunk] of [0, 5, 10].entries()) {
+    const reading = read(chunk * CHUNK_BYTES)
+    await answer(index)
+    await reading
+  }
+  await read(10 * CHUNK_BYTES)
+  const again = read(0)
+  await answer(3)
+  assert.deepEqual(positions(), [0, 5, 10, 0])
+  await again
+})
+
+test('the memory of a forgotten chunk is freed, but not before those that wait for it have read it', async () => {
+  const { read, answer, contents, time } = world({ chunksMax: 2 })
+  const reads = [0, 5, 10].map((number) => read(number * CHUNK_BYTES))
+  for (const index of [0, 1, 2]) await answer(index)
+  assert.deepEqual(await Promise.all(reads), [[1], [6], [11]])
+  await time.settle()
+  assert.deepEqual(
+    contents.map(({ length }) => length),
+    [0, CHUNK_BYTES, CHUNK_BYTES],
+  )
+})

@@ -1,0 +1,88 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Random, seededRandom } from '@ottla/base'
+import type { EpochStart } from '../files/leader-epochs.ts'
+import { objectName } from './object-names.ts'
+import {
+  coveredEndOffset,
+  epochsBelow,
+  type RemoteSegment,
+  segmentFrom,
+  segmentsBelow,
+  segmentsFrom,
+  sharedEndOffset,
+} from './remote-segments.ts'
+
+const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
+
+function segment(startOffset: number, endOffset: number, epochs: readonly EpochStart[]): RemoteSegment {
+  const name = objectName({ firstOffset: startOffset, leaderEpoch: 3, random: 'AAA', kind: 'segment' })
+  const times = { maxTimestamp: 7, retentionTimeMs: Number.MAX_VALUE }
+  return { name, baseOffset: startOffset, startOffset, endOffset, epochs, ...times, sizes: SIZES }
+}
+
+test('an epoch that compaction has hidden from a replica is no divergence, wherever it lies in the list', () => {
+  for (let hidden = 1; hidden < 19; hidden++) {
+    const history = Array.from({ length: 20 }, (_, offset) => Math.sign(offset - hidden) + 1)
+    const segments = history.map((epoch, offset) => segment(offset, offset + 1, [{ epoch, startOffset: offset }]))
+    const epochs = epochsOf(history, 0, 20).filter(({ epoch }) => epoch !== 1)
+    assert.equal(sharedEndOffset(segments, { epochs, logEndOffset: 25 }), 20)
+  }
+})
+
+test('segments after a gap do not cover the offsets before it', () => {
+  const segments = [segment(5, 10, []), segment(10, 20, []), segment(25, 30, [])]
+  const covered = [0, 5, 12, 22, 25, 40].map((offset) => coveredEndOffset(segments, offset))
+  assert.deepEqual(covered, [0, 20, 20, 22, 30, 40])
+})
+
+/** The leader epoch of each record, with the offset as its index. */
+type History = readonly number[]
+
+function historyFrom(random: Random, start: History, length: number): History {
+  let epoch = (start.at(-1) ?? 0) + 1 + random.below(3)
+  return [...start, ...Array.from({ length }, () => (random.below(6) === 0 ? ++epoch : epoch))]
+}
+
+function epochsOf(history: History, from: number, to: number): EpochStart[] {
+  const own = history.slice(from, to).map((epoch, at) => ({ epoch, startOffset: from + at }))
+  return own.filter(({ epoch }, at) => at === 0 || epoch !== own[at - 1]!.epoch)
+}
+
+/** Where the histories of two leaders first differ. No epoch has two leaders, so the same epoch is the same record. */
+function sharedLength(left: History, right: History): number {
+  const at = left.findIndex((epoch, offset) => right[offset] !== epoch)
+  return at < 0 ? left.length : at
+}
+
+test('a new leader takes over exactly the records that its own history has', () => {
+  const random = seededRandom('lineages')
+  for (let round = 0; round < 3000; round++) {
+    const shared = historyFrom(random, [], random.below(20))
+    const copied = historyFrom(random, shared, random.below(20))
+    const next = Math.max(...copied, 0) + 1
+    const own = [...shared, ...Array.from({ length: random.below(20) }, () => next)]
+    const segments: RemoteSegment[] = []
+    for (let from = 0; from < copied.length; ) {
+      const to = Math.min(copied.length, from + 1 + random.below(8))
+      segments.push(segment(from, to, epochsOf(copied, from, to)))
+      from = to
+    }
+    // The log may know its epochs from any record on.
+    const known = random.below(shared.length + 1)
+    const lineage = { epochs: epochsOf(own, Math.min(known, own.length), own.length), logEndOffset: own.length }
+    const kept = segmentsBelow(segments, sharedEndOffset(segments, lineage))
+    const expected = sharedLength(copied, own)
+    assert.equal(kept.at(-1)?.endOffset ?? 0, expected, JSON.stringify({ copied, own, known }))
+    assert.deepEqual(epochsBelow(kept, expected), epochsOf(copied, 0, expected))
+    for (let offset = 0; offset < expected; offset++) {
+      const holding = segmentFrom(kept, offset)!
+      assert.ok(holding.startOffset <= offset && offset < holding.endOffset)
+    }
+    assert.equal(segmentFrom(kept, expected), undefined)
+    const start = random.below(copied.length + 1)
+    const later = segmentsFrom(segments, start)
+    assert.equal(later[0]?.startOffset ?? copied.length, start)
+    assert.deepEqual(epochsBelow(later, copied.length), epochsOf(copied, start, copied.length))
+  }
+})

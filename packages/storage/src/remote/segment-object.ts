@@ -1,0 +1,213 @@
+/**
+ * Owns the object that has one copied segment. Its parts follow each other; the manifest has their sizes:
+ *
+ * 1. the batches, as in the file of the segment
+ * 2. the offset index and 3. the time index, in the form of their files, with fewer entries
+ * 4. the aborted transactions that have records in the segment, in the form of a transaction index. Some were aborted in later
+ *    segments, so no reader has to look there.
+ * 5. the producers as of the end of the segment, in the form of a snapshot
+ *
+ * One object has all of it, so an upload that fails leaves no part of a copy.
+ */
+import { assert } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+import type { ObjectSource } from '@ottla/base/objects'
+import { fileName, SNAPSHOT_SUFFIX, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import { CorruptLogError } from '../log-errors.ts'
+import type { LogFiles } from '../segment/log-files.ts'
+import { OffsetIndex } from '../segment/offset-index.ts'
+import type { ReadEnds } from '../segment/read-ends.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { ReadableSegment } from '../segment/segment-read.ts'
+import { TimeIndex } from '../segment/time-index.ts'
+import {
+  type AbortedTransaction,
+  BLOCK_ENTRIES,
+  formatAbortedTransactions,
+  TRANSACTION_ENTRY_BYTES,
+  TransactionIndexReader,
+} from '../segment/transaction-index.ts'
+import { collect } from '../segment/transaction-indexes.ts'
+import type { ObjectChunks } from './object-chunks.ts'
+import type { PartSizes, RemoteSegment } from './remote-segments.ts'
+
+/** In a segment of 1 GB there is an entry for each 256 KB, and both indexes together have 80 KB. */
+const INDEX_ENTRIES_MAX = 4096
+
+type Part = ObjectSource
+
+export interface SegmentCopy extends Disposable {
+  readonly source: ObjectSource
+  readonly sizes: PartSizes
+}
+
+/** The batches of a copy and their indexes. */
+export interface CopiedBatches {
+  readonly log: ObjectSource
+  readonly indexes: { readonly offset: OffsetIndex; readonly time: TimeIndex }
+}
+
+/**
+ * The content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater`: the transactions with records in the
+ * segment whose marker is in a later one. `merged`: batches to copy in place of those of the segment. Rejects with DiskError.
+ */
+export async function copySegment(
+  segment: Segment,
+  {
+    logFiles,
+    endOffset,
+    abortedLater,
+    merged,
+  }: {
+    readonly logFiles: LogFiles
+    readonly endOffset: number
+    readonly abortedLater: readonly AbortedTransaction[]
+    readonly merged: CopiedBatches | null
+  },
+): Promise<SegmentCopy> {
+  // Null where the log was begun by a version of Kafka that wrote no snapshots. A follower then begins without producers.
+  const producers = await logFiles.readWhole(`${logFiles.directory}/${fileName(endOffset, SNAPSHOT_SUFFIX)}`)
+  const abortedPath = segment.path(TRANSACTION_INDEX_SUFFIX)
+  const abortedFile = logFiles.disk.exists(abortedPath) ? logFiles.open(abortedPath, { readOnly: true }) : null
+  const abortedHere = abortedFile === null ? bytesPart(Buffer.alloc(0)) : wholeEntries(abortedFile)
+  const aborted = joined([abortedHere, bytesPart(formatAbortedTransactions(abortedLater))])
+  const { log, indexes } = merged ?? {
+    log: { size: segment.writtenBytes, read: (into: Uint8Array, at: number) => segment.file.read(into, at) },
+    indexes: { offset: segment.offsetIndex, time: segment.timeIndex },
+  }
+  const parts = {
+    log,
+    offsetIndex: bytesPart(indexes.offset.thinned(INDEX_ENTRIES_MAX)),
+    timeIndex: bytesPart(indexes.time.thinned(INDEX_ENTRIES_MAX)),
+    aborted,
+    producers: bytesPart(producers ?? Buffer.alloc(0)),
+  }
+  const sizes = {
+    log: parts.log.size,
+    offsetIndex: parts.offsetIndex.size,
+    timeIndex: parts.timeIndex.size,
+    aborted: parts.aborted.size,
+    producers: parts.producers.size,
+  }
+  const source = joined([parts.log, parts.offsetIndex, parts.timeIndex, parts.aborted, parts.producers])
+  return { source, sizes, [Symbol.dispose]: () => abortedFile?.close() }
+}
+
+function wholeEntries(file: DiskFile): Part {
+  const { count } = new TransactionIndexReader(file)
+  return { size: count * TRANSACTION_ENTRY_BYTES, read: (into, at) => file.read(into, at) }
+}
+
+function bytesPart(bytes: Buffer): Part {
+  return { size: bytes.length, read: async (into, at) => bytes.copy(into, 0, at, at + into.length) }
+}
+
+function joined(parts: readonly Part[]): Part {
+  const size = parts.reduce((sum, part) => sum + part.size, 0)
+  const read = async (into: Uint8Array, position: number): Promise<number> => {
+    let done = 0
+    let start = 0
+    for (const part of parts) {
+      const at = position + done - start
+      const wanted = Math.min(into.length - done, part.size - at)
+      if (wanted > 0) {
+        const count = await part.read(into.subarray(done, done + wanted), at)
+        done += count
+        if (count < wanted) return done
+      }
+      start += part.size
+    }
+    return done
+  }
+  return { size, read }
+}
+
+export function objectBytes({ log, offsetIndex, timeIndex, aborted, producers }: PartSizes): number {
+  return log + offsetIndex + timeIndex + aborted + producers
+}
+
+/** A copied segment with its indexes in memory. */
+export class OpenedSegment implements ReadableSegment {
+  readonly baseOffset: number
+  readonly writtenBytes: number
+  readonly offsetIndex: OffsetIndex
+  readonly timeIndex: TimeIndex
+  readonly file: Pick<DiskFile, 'read' | 'path'>
+  readEnds: ReadEnds | null = null
+  readonly #object: StoredObject
+  readonly #segment: RemoteSegment
+
+  private constructor(object: StoredObject, segment: RemoteSegment, indexes: { offset: OffsetIndex; time: TimeIndex }) {
+    this.#object = object
+    this.#segment = segment
+    this.baseOffset = segment.baseOffset
+    this.writtenBytes = segment.sizes.log
+    this.offsetIndex = indexes.offset
+    this.timeIndex = indexes.time
+    this.file = object.part(0, segment.sizes.log)
+  }
+
+  /** Rejects with ObjectStoreError and CorruptLogError. */
+  static async open(chunks: ObjectChunks, key: string, segment: RemoteSegment): Promise<OpenedSegment> {
+    const { sizes, baseOffset } = segment
+    const object = new StoredObject(chunks, key, objectBytes(sizes))
+    const bytes = await object.bytes(sizes.log, sizes.offsetIndex + sizes.timeIndex)
+    const offset = OffsetIndex.parse(bytes.subarray(0, sizes.offsetIndex), baseOffset, sizes.log)
+    const time = TimeIndex.parse(bytes.subarray(sizes.offsetIndex), baseOffset)
+    if (offset === null || time === null) throw new CorruptLogError(`Cannot read the indexes in object "${key}"`)
+    return new OpenedSegment(object, segment, { offset, time })
+  }
+
+  /** The aborted transactions that have records in the range, which lies in the segment. Rejects as `open`. */
+  async abortedTransactions(range: { readonly from: number; readonly to: number }): Promise<AbortedTransaction[]> {
+    const { sizes } = this.#segment
+    const found: AbortedTransaction[] = []
+    if (sizes.aborted === 0) return found
+    const index = this.#object.part(sizes.log + sizes.offsetIndex + sizes.timeIndex, sizes.aborted)
+    const reader = new TransactionIndexReader(index)
+    for (let at = await reader.countBelow(range.from); at < reader.count; at += BLOCK_ENTRIES) {
+      if (collect(await reader.read(at), range, found)) break
+    }
+    return found
+  }
+}
+
+/** The producers as of the end of the segment, as a snapshot; null if they are not known. */
+export async function producersOf(chunks: ObjectChunks, key: string, { sizes }: RemoteSegment): Promise<Buffer | null> {
+  if (sizes.producers === 0) return null
+  const object = new StoredObject(chunks, key, objectBytes(sizes))
+  return object.bytes(objectBytes(sizes) - sizes.producers, sizes.producers)
+}
+
+class StoredObject {
+  readonly #chunks: ObjectChunks
+  readonly #key: string
+  readonly #bytes: number
+
+  constructor(chunks: ObjectChunks, key: string, bytes: number) {
+    this.#chunks = chunks
+    this.#key = key
+    this.#bytes = bytes
+  }
+
+  async bytes(position: number, length: number): Promise<Buffer> {
+    const into = Buffer.allocUnsafeSlow(length)
+    await this.#chunks.read({ key: this.#key, bytes: this.#bytes }, into, position)
+    return into
+  }
+
+  /** A part of the object, to be read like a file. */
+  part(from: number, length: number): Pick<DiskFile, 'read' | 'path' | 'size'> {
+    assert(from + length <= this.#bytes, 'A part lies inside its object')
+    const object = { key: this.#key, bytes: this.#bytes }
+    return {
+      path: this.#key,
+      size: () => length,
+      read: async (into, position) => {
+        const wanted = Math.max(0, Math.min(into.length, length - position))
+        if (wanted > 0) await this.#chunks.read(object, into.subarray(0, wanted), from + position)
+        return wanted
+      },
+    }
+  }
+}

@@ -1,0 +1,23 @@
+/** Reports at the start of a broker what would keep it from using its object store. The broker starts anyway: other topics do not need it. */
+
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { hasFailed } from '@ottla/base/objects'
+import type { TimedStore } from './timed-store.ts'
+
+export async function probeAtStartup(store: Pick<TimedStore, 'probe' | 'isEnding'>, logger: Logger): Promise<void> {
+  try {
+    await store.probe()
+  } catch (error) {
+    if (store.isEnding) return
+    if (hasFailed(error, 'denied')) {
+      logger.error(
+        'The object store failed its startup check, so tiered and diskless topics will not work. Fix the cause; the broker retries automatically',
+        { ...taskFields('object-store'), error },
+      )
+    } else
+      logger.warn('Cannot check the object store at startup. The broker retries before its first upload', {
+        ...taskFields('object-store'),
+        error,
+      })
+  }
+}

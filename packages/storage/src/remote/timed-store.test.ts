@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { bytesSource } from '@ottla/base/objects'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { TimedStore } from './timed-store.ts'
+
+/** A store with one object, which never answers the first request of this kind. */
+async function storeThatDrops(operation: 'get' | 'list') {
+  const time = new FakeTime()
+  const objects = new MemoryObjectStore({ clock: time })
+  await objects.put('manifest', bytesSource(Buffer.from('content')))
+  const original = objects[operation]
+  objects[operation] = () => {
+    Object.assign(objects, { [operation]: original })
+    return deferred<never>().promise
+  }
+  return { time, store: new TimedStore(objects, { clock: time, timers: time }) }
+}
+
+test('an unanswered read of a whole object is hedged, however large its limit is', async () => {
+  const { time, store } = await storeThatDrops('get')
+  const { content } = await time.until(store.get('manifest', { position: 0, bytesMax: 2 ** 29 }))
+  assert.equal(content.toString(), 'content')
+  assert.ok(time.monotonicMs() < 2_000)
+})
+
+test('an unanswered listing is hedged', async () => {
+  const { time, store } = await storeThatDrops('list')
+  assert.equal((await time.until(store.list(''))).length, 1)
+  assert.ok(time.monotonicMs() < 2_000)
+})
+
+test('a listing is cancelled once its hedged request is answered', async () => {
+  const time = new FakeTime()
+  const objects = new MemoryObjectStore({ clock: time })
+  const signals: (AbortSignal | undefined)[] = []
+  objects.list = (_, options) => (signals.push(options?.signal) === 1 ? deferred<never>().promise : Promise.resolve([]))
+  await time.until(new TimedStore(objects, { clock: time, timers: time }).list(''))
+  assert.equal(signals[0]?.aborted, true)
+})

@@ -1,0 +1,110 @@
+/**
+ * Gives each request to an object store a time limit, and repeats reads that take much longer than usual. A store that never answers would
+ * otherwise stop its partition for good, without a sign. A request that was ended may have had its effect.
+ */
+import { deferred } from '@ottla/base'
+import {
+  type ListOptions,
+  type ObjectEntry,
+  type ObjectPart,
+  type ObjectRange,
+  type ObjectSource,
+  type ObjectStore,
+  ObjectStoreError,
+  type PutOptions,
+} from '@ottla/base/objects'
+import type { WithProbes } from '@ottla/base/probes'
+import type { Timers } from '@ottla/base/time'
+import { RepeatedRequests, type RepeatedRequestsOptions } from './hedged-requests.ts'
+
+const REQUEST_TIMEOUT_MS = 30_000
+/** For large objects: the rate at which an upload must go on, after the time that each request has. */
+const PUT_BYTES_PER_MS_MIN = 250
+/** A read of a whole object, such as a manifest, names a limit far above its size. That limit must not delay its hedged request. */
+const READ_BYTES_EXPECTED_MAX = 4 * 1024 * 1024
+
+interface Limits {
+  readonly timeoutMs: number
+  /** The caller's, which ends the request sooner. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export class TimedStore implements AsyncDisposable {
+  readonly #store: ObjectStore
+  readonly #timers: Timers
+  readonly #reads: RepeatedRequests
+  readonly #lists: RepeatedRequests
+  readonly #limits: Limits
+  readonly #ending = new AbortController()
+
+  constructor(store: ObjectStore, options: RepeatedRequestsOptions & WithProbes) {
+    this.#store = store
+    this.#timers = options.timers
+    this.#limits = { timeoutMs: options.probes?.knob('remote.object-request-timeout-ms') ?? REQUEST_TIMEOUT_MS }
+    this.#reads = new RepeatedRequests(options)
+    this.#lists = new RepeatedRequests(options)
+  }
+
+  /** The broker stops, so requests fail that nobody will try again. */
+  get isEnding(): boolean {
+    return this.#ending.signal.aborted
+  }
+
+  probe(): Promise<void> {
+    return this.#within(this.#limits, async () => await this.#store.probe?.())
+  }
+
+  put(key: string, source: ObjectSource, { signal, ...condition }: PutOptions = {}): Promise<string> {
+    const limits = { timeoutMs: this.#limits.timeoutMs + source.size / PUT_BYTES_PER_MS_MIN, signal }
+    return this.#within(limits, (ended) => this.#store.put(key, source, { ...condition, signal: ended }))
+  }
+
+  get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
+    const read = (signal: AbortSignal): Promise<ObjectPart> => this.#store.get(key, { ...range, signal })
+    const bytes = Math.min(range.bytesMax, READ_BYTES_EXPECTED_MAX)
+    return this.#reads.run(bytes, (signal) => this.#within({ ...this.#limits, signal }, read))
+  }
+
+  delete(keys: readonly string[]): Promise<void> {
+    return this.#within(this.#limits, () => this.#store.delete(keys))
+  }
+
+  list(prefix: string, options?: Omit<ListOptions, 'signal'>): Promise<readonly ObjectEntry[]> {
+    return this.#lists.run(0, (signal) =>
+      this.#within({ ...this.#limits, signal }, (ended) => this.#store.list(prefix, { ...options, signal: ended })),
+    )
+  }
+
+  removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
+    return this.#within(this.#limits, () => this.#store.removeUploads(options))
+  }
+
+  async #within<T>({ timeoutMs, signal }: Limits, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const request = new AbortController()
+    const ended = deferred<never>()
+    const end = (reason: string): void => {
+      const error = new ObjectStoreError(reason, 'unavailable')
+      request.abort(error)
+      ended.reject(error)
+    }
+    const stop = (): void => end('The broker stops')
+    const giveUp = (): void => end('The caller does not need the request any more')
+    if (this.isEnding) throw new ObjectStoreError('The broker stops', 'unavailable')
+    this.#ending.signal.addEventListener('abort', stop, { once: true })
+    signal?.addEventListener('abort', giveUp, { once: true })
+    const timer = this.#timers.after(timeoutMs, () => end(`The object store has not answered in ${timeoutMs} ms`))
+    try {
+      return await Promise.race([run(request.signal), ended.promise])
+    } finally {
+      timer.cancel()
+      this.#ending.signal.removeEventListener('abort', stop)
+      signal?.removeEventListener('abort', giveUp)
+    }
+  }
+
+  /** Ends all requests. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#ending.abort()
+    await this.#store[Symbol.asyncDispose]()
+  }
+}

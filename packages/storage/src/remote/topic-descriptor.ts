@@ -1,0 +1,88 @@
+/**
+ * Owns `<cluster id>/<topic id>/topic.json`, which has what a new cluster needs to recreate a tiered topic. One line of JSON: `version` 1, and
+ * the fields of `TopicDescriptor`. Readers ignore other fields.
+ *
+ * Earlier releases neither read nor write it, and delete it with the other objects of a deleted topic.
+ */
+import { hasFailed } from '@ottla/base/objects'
+import type { TimedStore } from './timed-store.ts'
+
+type Settings = { readonly [name: string]: string }
+
+export interface TopicDescriptor {
+  readonly name: string
+  /** `removed`: the topic was deleted, is not tiered any more, or is missing from restored metadata. */
+  readonly state: 'active' | 'removed'
+  readonly partitions: number
+  readonly replicationFactor: number
+  /** The topic's own settings. */
+  readonly configs: Settings
+  /** The cluster's defaults for settings that decide which records a topic accepts and retains. */
+  readonly defaults: Settings
+  /** By the clock of the controller. Of two active topics with one name, the later one has replaced the other. */
+  readonly writtenMs: number
+}
+
+export const DESCRIPTOR_NAME = 'topic.json'
+/** In the folder of a topic that `ottla bucket attach` has copied (bucket/staging.ts). */
+export const ORIGIN_NAME = 'attach.json'
+const VERSION = 1
+const BYTES_MAX = 4 * 1024 * 1024
+
+export interface StoredDescriptor {
+  /** Null if the object is corrupt. */
+  readonly descriptor: TopicDescriptor | null
+  readonly version: string
+}
+
+export function formatDescriptor(descriptor: TopicDescriptor): Buffer {
+  return Buffer.from(`${JSON.stringify({ version: VERSION, ...descriptor })}\n`)
+}
+
+/** `folder` ends with a slash. Null if there is no such object. Rejects with ObjectStoreError. */
+export async function readDescriptor(store: Pick<TimedStore, 'get'>, folder: string): Promise<StoredDescriptor | null> {
+  try {
+    const { content, version } = await store.get(folder + DESCRIPTOR_NAME, { position: 0, bytesMax: BYTES_MAX })
+    return { descriptor: parseDescriptor(content), version }
+  } catch (error) {
+    if (hasFailed(error, 'absent')) return null
+    throw error
+  }
+}
+
+function parseDescriptor(bytes: Buffer): TopicDescriptor | null {
+  try {
+    const { version, name, state, partitions, replicationFactor, configs, defaults, writtenMs } = JSON.parse(`${bytes}`)
+    const areCounts = [partitions, replicationFactor].every((count) => Number.isSafeInteger(count) && count > 0)
+    const isKnown = version === VERSION && typeof name === 'string' && ['active', 'removed'].includes(state)
+    const isValid = isKnown && areCounts && areSettings(configs) && areSettings(defaults) && Number.isFinite(writtenMs)
+    return isValid ? { name, state, partitions, replicationFactor, configs, defaults, writtenMs } : null
+  } catch {
+    return null
+  }
+}
+
+function areSettings(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.values(value).every((one) => typeof one === 'string')
+}
+
+/** The names of the folders directly below `prefix`, with one request for each. Rejects with ObjectStoreError. */
+export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string): AsyncGenerator<string> {
+  for (let after = prefix; ; ) {
+    const [first] = await store.list(prefix, after === '' ? {} : { after })
+    if (first === undefined) return
+    const [name, below] = first.key.slice(prefix.length).split('/')
+    const folder = `${prefix}${name}/`
+    if (below !== undefined && !after.startsWith(folder)) yield name!
+    const last = afterFolder(folder)
+    after = below === undefined || first.key > last ? first.key : last
+  }
+}
+
+/**
+ * Sorts after all valid keys in the folder, which ends with a slash. The bound lies inside the folder: SeaweedFS skips a whole folder whose
+ * name is the bound, and "10" is the first key after "1/…".
+ */
+export function afterFolder(folder: string): string {
+  return `${folder}~`
+}

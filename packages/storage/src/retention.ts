@@ -1,0 +1,162 @@
+/**
+ * Decides which segments retention deletes, by Kafka's rules. Pure.
+ *
+ * Segments are deleted from the oldest on, without a gap, and only if they end at or below the high watermark. An
+ * active segment without batches stays. Three rules apply one after the other, each to the segments that are left:
+ *
+ * 1. start offset, for every cleanup policy: the segment ends at or below the start of the log, so no reader needs it.
+ * 2. size, where the policy contains delete: without the segment the log still has `retention.bytes` or more.
+ * 3. time, where the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record
+ *    has a timestamp, the time of the last change of the file counts.
+ *
+ * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk it stays.
+ */
+import { assert } from '@ottla/base'
+
+export interface RetainedSegment {
+  readonly baseOffset: number
+  readonly bytes: number
+  /** The largest timestamp, or the last change of the file if no record has one; null if it was not read yet. */
+  readonly retentionTimeMs: number | null
+}
+
+/** A segment of a log on a disk. */
+export interface OwnSegment extends RetainedSegment {
+  /** When it was begun. */
+  readonly createdMs: number
+}
+
+export interface RetainedLog {
+  /** Ascending, the last is active. */
+  readonly segments: readonly RetainedSegment[]
+  readonly logStartOffset: number
+  readonly highWatermark: number
+  readonly logEndOffset: number
+  /** Whether the active segment can end, and an empty one follow it: both need space on the disk. */
+  readonly canRoll: boolean
+}
+
+export interface RetentionRules {
+  /** Whether `cleanup.policy` contains delete. */
+  readonly deletes: boolean
+  /** −1: no limit. */
+  readonly retentionMs: number
+  /** Negative: no limit. */
+  readonly retentionBytes: number
+}
+
+export const RETENTION_REASONS = ['start offset', 'size', 'time'] as const
+export type RetentionReason = (typeof RETENTION_REASONS)[number]
+
+/** The segments [from, to) are deleted for this reason. */
+interface Breach {
+  readonly reason: RetentionReason
+  readonly from: number
+  readonly to: number
+}
+
+/** The segments that end at or below `endOffset` are deleted for this reason. */
+export interface Deletion {
+  readonly reason: RetentionReason
+  readonly endOffset: number
+}
+
+export type RetentionVerdict =
+  | {
+      readonly kind: 'decided'
+      readonly deletions: readonly Deletion[]
+      /** Whether the active segment is deleted as well. */
+      readonly rolls: boolean
+    }
+  /** The retention time of this segment has to be read first. */
+  | { readonly kind: 'unknown time'; readonly segment: number }
+
+export function decideRetention(log: RetainedLog, rules: RetentionRules, nowMs: number): RetentionVerdict {
+  assert(log.segments.length > 0, 'A log has an active segment')
+  const belowStart = startOffsetBreach(log)
+  if (!rules.deletes) return decided(log, [belowStart])
+  const oversize = sizeBreach(log, rules, belowStart.to)
+  const expired = timeBreach(log, oversize.to, rules.retentionMs < 0 ? Infinity : nowMs - rules.retentionMs)
+  if (expired.unknown) return { kind: 'unknown time', segment: expired.to }
+  return decided(log, [belowStart, oversize, expired])
+}
+
+/**
+ * The timestamp in the future that keeps the oldest segment, and so all later ones, whatever their age; null if there is none. The
+ * active segment does not count: its newest records may come from a clock that is a little ahead.
+ */
+export function keptByFutureMs(
+  { segments }: Pick<RetainedLog, 'segments'>,
+  { deletes, retentionMs }: RetentionRules,
+  nowMs: number,
+): number | null {
+  const oldestMs = segments.length > 1 ? segments[0]!.retentionTimeMs : null
+  return deletes && retentionMs >= 0 && oldestMs !== null && oldestMs > nowMs ? oldestMs : null
+}
+
+/**
+ * The segments with the times that count for everything but `retention.ms`: where a record is from the future, the time at which the segment
+ * was closed. Its copy in the object store stays as long as `retention.ms` says.
+ */
+export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): readonly RetainedSegment[] {
+  if (segments.every(({ retentionTimeMs }) => (retentionTimeMs ?? 0) <= nowMs)) return segments
+  const dated: RetainedSegment[] = []
+  // If the clock was ahead for a while, a later segment seems to be older, and tells more.
+  let closedMs = Number.POSITIVE_INFINITY
+  for (const segment of segments.toReversed()) {
+    const { baseOffset, bytes, retentionTimeMs, createdMs } = segment
+    const isFromFuture = retentionTimeMs !== null && retentionTimeMs > nowMs
+    dated.push(isFromFuture && closedMs < retentionTimeMs ? { baseOffset, bytes, retentionTimeMs: closedMs } : segment)
+    closedMs = Math.min(closedMs, createdMs)
+  }
+  return dated.reverse()
+}
+
+function startOffsetBreach(log: RetainedLog): Breach {
+  const { segments, logStartOffset } = log
+  let to = 0
+  while (to < segments.length - 1 && mayGo(log, to) && endOffsetOf(log, to) <= logStartOffset) to++
+  return { reason: 'start offset', from: 0, to }
+}
+
+function sizeBreach(log: RetainedLog, { retentionBytes }: RetentionRules, from: number): Breach {
+  let to = from
+  if (retentionBytes >= 0) {
+    let excessBytes = -retentionBytes
+    for (let i = from; i < log.segments.length; i++) excessBytes += log.segments[i]!.bytes
+    while (mayGo(log, to) && excessBytes - log.segments[to]!.bytes >= 0) excessBytes -= log.segments[to++]!.bytes
+  }
+  return { reason: 'size', from, to }
+}
+
+/** Deletes segments whose records are all older than `keptFromMs`; Infinity keeps all. */
+function timeBreach(log: RetainedLog, from: number, keptFromMs: number): Breach & { readonly unknown: boolean } {
+  let to = from
+  let unknown = false
+  while (keptFromMs !== Infinity && mayGo(log, to)) {
+    const timeMs = log.segments[to]!.retentionTimeMs
+    unknown = timeMs === null
+    if (timeMs === null || timeMs >= keptFromMs) break
+    to++
+  }
+  return { reason: 'time', from, to, unknown }
+}
+
+/** Records beyond the high watermark are not committed, and a log never starts there. */
+function mayGo(log: RetainedLog, index: number): boolean {
+  const segment = log.segments[index]
+  if (segment === undefined || endOffsetOf(log, index) > log.highWatermark) return false
+  return index < log.segments.length - 1 || (segment.bytes > 0 && log.canRoll)
+}
+
+function endOffsetOf({ segments, logEndOffset }: RetainedLog, index: number): number {
+  return segments[index + 1]?.baseOffset ?? logEndOffset
+}
+
+function decided(log: RetainedLog, found: readonly Breach[]): RetentionVerdict {
+  const breaches = found.filter(({ from, to }) => to > from)
+  const deletions = breaches.map(({ reason, to }) => ({ reason, endOffset: endOffsetOf(log, to - 1) }))
+  const isCommitted = deletions.every(({ endOffset }) => endOffset <= log.highWatermark)
+  assert(isCommitted, 'A log starts at its high watermark at most')
+  return { kind: 'decided', deletions, rolls: breaches.at(-1)?.to === log.segments.length }
+}

@@ -1,0 +1,87 @@
+/** Owns reading the batches of a segment's file from one position to another, in pieces of bounded size. */
+import type { DiskFile } from '@ottla/base/disk'
+import {
+  BATCH_MALFORMED,
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchSize,
+  isControl,
+  nextBatchAt,
+} from '@ottla/protocol/records'
+
+export const SCAN_BYTES_MAX = 1024 * 1024
+/** The first piece of a search that probably ends soon. Each further piece is four times as large. */
+export const LOOKUP_BYTES = 32 * 1024
+const GROWTH = 4
+
+export interface ScanRange {
+  readonly from: number
+  readonly to: number
+  /**
+   * `headers`: of a visited batch only the header is in the buffer, and the bodies of large batches are not read. Control
+   * batches are whole: their record says whether a transaction was aborted.
+   */
+  readonly depth: 'headers' | 'whole'
+  /** The size of the first piece. Default: SCAN_BYTES_MAX. */
+  readonly firstBytes?: number
+}
+
+/**
+ * Gets the batch that starts at `at` in `buffer` and at `position` in the file. Returns false to end the scan before
+ * it.
+ */
+export type BatchVisitor = (buffer: Buffer, at: number, position: number) => boolean
+
+/**
+ * Visits each batch. Returns the position where the scan stopped: `range.to`, the first bytes that are no whole batch,
+ * or the batch for which the visitor returned false.
+ */
+export async function scanBatches(
+  file: Pick<DiskFile, 'read'>,
+  range: ScanRange,
+  visit: BatchVisitor,
+): Promise<number> {
+  let position = range.from
+  let pieceBytes = range.firstBytes ?? SCAN_BYTES_MAX
+  let buffer = Buffer.allocUnsafeSlow(Math.max(0, Math.min(pieceBytes, range.to - range.from)))
+  while (position < range.to) {
+    const wanted = Math.min(buffer.length, range.to - position)
+    const read = await file.read(buffer.subarray(0, wanted), position)
+    const piece = buffer.subarray(0, read)
+    const { at, stopped } = visitPiece(piece, { position, to: range.to, depth: range.depth }, visit)
+    position += at
+    if (stopped || read < wanted) return position
+    if (at === 0) {
+      // The batch is larger than the buffer. Its size was checked against the end of the range.
+      if (batchSize(piece, 0) <= buffer.length) return position
+      buffer = Buffer.allocUnsafeSlow(batchSize(piece, 0))
+    } else if (pieceBytes < SCAN_BYTES_MAX) {
+      pieceBytes = Math.min(pieceBytes * GROWTH, SCAN_BYTES_MAX)
+      buffer = Buffer.allocUnsafeSlow(Math.max(buffer.length, Math.min(pieceBytes, range.to - position)))
+    }
+  }
+  return position
+}
+
+interface Piece {
+  readonly position: number
+  readonly to: number
+  readonly depth: ScanRange['depth']
+}
+
+/** `stopped`: the scan ends at `at`; more bytes of the file would not help. */
+function visitPiece(buffer: Buffer, piece: Piece, visit: BatchVisitor): { at: number; stopped: boolean } {
+  let at = 0
+  while (buffer.length - at >= BATCH_OVERHEAD) {
+    const next = nextBatchAt(buffer, at)
+    if (next === BATCH_MALFORMED) return { at, stopped: true }
+    const end = at + batchSize(buffer, at)
+    if (piece.position + end > piece.to) return { at, stopped: true }
+    const isNeededWhole = piece.depth === 'whole' || isControl(batchAttributes(buffer, at))
+    if (next < 0 && isNeededWhole) return { at, stopped: false }
+    if (!visit(buffer, at, piece.position + at)) return { at, stopped: true }
+    at = end
+    if (at >= buffer.length) break
+  }
+  return { at, stopped: piece.position + buffer.length >= piece.to && at < buffer.length }
+}

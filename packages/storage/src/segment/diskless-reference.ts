@@ -1,0 +1,179 @@
+/**
+ * Owns the form of a reference: what the log of a diskless partition has in place of a batch whose records are in an object store.
+ *
+ * | bytes | content                                                                                    |
+ * | ----- | ------------------------------------------------------------------------------------------ |
+ * | 61    | the header of the batch, with its own size and checksum, and `REFERENCE_FLAG` in the attributes |
+ * | 16    | the writer of the object: see `objectKey`                                                   |
+ * | 4     | the id of the broker that wrote it                                                          |
+ * | 4     | the number of the object                                                                    |
+ * | 4     | the size of the object                                                                      |
+ * | 4     | where the batch begins in the object                                                        |
+ * | 4     | the size of the batch                                                                       |
+ * | 4     | the checksum in the header of the batch: other bytes are not this batch                     |
+ *
+ * All numbers are big-endian. A reference is a batch for everything that looks at headers only: segments, indexes, recovery, replication,
+ * producers, transactions. It is valid as a batch is, so a crash leaves none that is damaged. Only `ReferencedBatches` reads what it
+ * refers to.
+ */
+import { assert } from '@ottla/base'
+import type { Uuid } from '@ottla/protocol'
+import {
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchBaseOffset,
+  batchCrc,
+  batchSize,
+  emptiedBatch,
+  headerToRewrite,
+  LOG_OVERHEAD,
+  writeBatchHeader,
+} from '@ottla/protocol/records'
+import { CorruptLogError } from '../log-errors.ts'
+
+/** Kafka uses the attributes 0 to 6. */
+const REFERENCE_FLAG = 0x100
+/** Offset, length and leader epoch, which a batch gets with its place in the log. */
+const ASSIGNED_BYTES = 16
+const BATCH_CRC_AT = 17
+export const REFERENCE_BYTES = BATCH_OVERHEAD + 40
+
+export const DELETED_PREFIX = 'diskless-deleted/'
+
+const WRITER_AT = BATCH_OVERHEAD
+const BROKER_AT = WRITER_AT + 16
+const NUMBER_AT = BROKER_AT + 4
+const OBJECT_BYTES_AT = NUMBER_AT + 4
+const POSITION_AT = OBJECT_BYTES_AT + 4
+const SIZE_AT = POSITION_AT + 4
+const CRC_AT = SIZE_AT + 4
+
+/** An object with batches of many partitions. */
+export interface SharedObject {
+  /** Random, and different for each start of a broker. */
+  readonly writer: Uuid
+  readonly brokerId: number
+  /** Counts the objects of the writer. */
+  readonly number: number
+  readonly bytes: number
+}
+
+export type ObjectName = Omit<SharedObject, 'bytes'>
+
+export interface BatchPlace {
+  readonly object: SharedObject
+  readonly position: number
+  readonly size: number
+}
+
+export function isReference(buffer: Buffer, at: number): boolean {
+  return (batchAttributes(buffer, at) & REFERENCE_FLAG) !== 0
+}
+
+/** The reference to the batch, which is at this place now. */
+export function formatReference(batch: Buffer, { object, position, size }: BatchPlace): Buffer {
+  assert(batchSize(batch, 0) === size, 'A place has the size of its batch')
+  const reference = Buffer.allocUnsafe(REFERENCE_BYTES)
+  reference.write(object.writer, WRITER_AT, 16, 'base64url')
+  reference.writeInt32BE(object.brokerId, BROKER_AT)
+  reference.writeUInt32BE(object.number, NUMBER_AT)
+  reference.writeUInt32BE(object.bytes, OBJECT_BYTES_AT)
+  reference.writeUInt32BE(position, POSITION_AT)
+  reference.writeUInt32BE(size, SIZE_AT)
+  reference.writeUInt32BE(batchCrc(batch, 0), CRC_AT)
+  const header = headerToRewrite(batch, 0)
+  const attributes = header.attributes | REFERENCE_FLAG
+  writeBatchHeader(reference, 0, { ...header, sizeBytes: REFERENCE_BYTES, attributes })
+  return reference
+}
+
+/** Throws CorruptLogError. */
+export function placeOf(reference: Buffer, at: number): BatchPlace {
+  const place = {
+    object: {
+      writer: reference.toString('base64url', at + WRITER_AT, at + BROKER_AT),
+      brokerId: reference.readInt32BE(at + BROKER_AT),
+      number: reference.readUInt32BE(at + NUMBER_AT),
+      bytes: reference.readUInt32BE(at + OBJECT_BYTES_AT),
+    },
+    position: reference.readUInt32BE(at + POSITION_AT),
+    size: reference.readUInt32BE(at + SIZE_AT),
+  }
+  const isValid = place.size >= BATCH_OVERHEAD && place.position + place.size <= place.object.bytes
+  if (!isValid || batchSize(reference, at) !== REFERENCE_BYTES) {
+    throw new CorruptLogError(`The reference at offset ${batchBaseOffset(reference, at)} names no place of a batch`)
+  }
+  return place
+}
+
+/** Whether `next` begins where `place` ends, so that one request reads both. */
+export function followsInObject(place: BatchPlace, next: BatchPlace): boolean {
+  const isSameObject = place.object.number === next.object.number && place.object.writer === next.object.writer
+  return isSameObject && next.position === place.position + place.size
+}
+
+/** Where the records of the batch are, for people; null if the batch is no valid reference. */
+export function describeReference(buffer: Buffer, at: number): string | null {
+  if (!isReference(buffer, at) || batchSize(buffer, at) !== REFERENCE_BYTES) return null
+  try {
+    const { object, position, size } = placeOf(buffer, at)
+    return `${size} bytes at ${position} of object ${object.brokerId}/${object.writer}/${numberText(object)}`
+  } catch (error) {
+    if (error instanceof CorruptLogError) return null
+    throw error
+  }
+}
+
+/** What is left of the batch if its object is lost. */
+export function withoutRecords(reference: Buffer): Buffer {
+  return emptiedBatch(reference, REFERENCE_FLAG)
+}
+
+/** How many bytes a consumer gets for this batch of the log. */
+export function readableBytes(buffer: Buffer, at: number): number {
+  return isReference(buffer, at) ? buffer.readUInt32BE(at + SIZE_AT) : batchSize(buffer, at)
+}
+
+/**
+ * Gives the part of a batch that was read from its object the offset and the leader epoch of its reference. `at`: where the part begins
+ * in the batch. Throws CorruptLogError if the object has other bytes there.
+ */
+export function restorePart(part: Buffer, at: number, reference: Buffer): void {
+  const checked = Buffer.allocUnsafe(4)
+  checked.writeUInt32BE(reference.readUInt32BE(CRC_AT))
+  const isWhole = at <= BATCH_CRC_AT && at + part.length >= BATCH_CRC_AT + 4
+  if (isWhole && part.compare(checked, 0, 4, BATCH_CRC_AT - at, BATCH_CRC_AT - at + 4) !== 0) {
+    throw new CorruptLogError(`The object has another batch than that with offset ${batchBaseOffset(reference, 0)}`)
+  }
+  const head = Buffer.from(reference.subarray(0, ASSIGNED_BYTES))
+  head.writeInt32BE(reference.readUInt32BE(SIZE_AT) - LOG_OVERHEAD, 8)
+  if (at < head.length) head.copy(part, 0, at)
+}
+
+/** The ledger of the broker's deleted and quarantined objects: see deleted-objects.ts. */
+export function deletedKey(clusterId: string, brokerId: number): string {
+  return `${DELETED_PREFIX}${clusterId}/${brokerId}`
+}
+
+/** In front of the names of all shared objects, or of those of a broker. No tiered topic has its segments there. */
+export function objectPrefix(clusterId: string, brokerId?: number): string {
+  return `diskless/${clusterId}/${brokerId === undefined ? '' : `${brokerId}/`}`
+}
+
+export function writerPrefix(clusterId: string, { brokerId, writer }: Omit<ObjectName, 'number'>): string {
+  return `${objectPrefix(clusterId, brokerId)}${writer}/`
+}
+
+export function objectKey(clusterId: string, object: SharedObject): string {
+  return `${writerPrefix(clusterId, object)}${numberText(object)}`
+}
+
+/** Null if the key, which begins with the cluster's `objectPrefix`, is not that of a shared object. */
+export function parseObjectKey(clusterId: string, key: string): ObjectName | null {
+  const match = /^(0|[1-9]\d{0,9})\/([\w-]{22})\/(\d{10})$/.exec(key.slice(objectPrefix(clusterId).length))
+  return match === null ? null : { brokerId: Number(match[1]), writer: match[2]!, number: Number(match[3]) }
+}
+
+function numberText({ number }: Pick<SharedObject, 'number'>): string {
+  return String(number).padStart(10, '0')
+}

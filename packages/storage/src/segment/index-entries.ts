@@ -1,0 +1,157 @@
+/**
+ * Owns the memory of an index: entries of one fixed size, back to back, and how many of them are in the file. The
+ * meaning of an entry is defined in offset-index.ts and time-index.ts.
+ *
+ * An unloaded index has only the number of its entries in memory. Entries that are added later stay in memory, and
+ * `restore` loads those of the file before them. An index can be rebuilt from its segment, so no append waits until it
+ * is written.
+ */
+import { assert } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+
+/** The largest distance of an offset from its segment's base: an entry has 4 bytes for it. */
+export const RELATIVE_OFFSET_MAX = 0x7fff_ffff
+const EMPTY = Buffer.alloc(0)
+const FIRST_CAPACITY_ENTRIES = 64
+
+/** Opens the file of an index. */
+export interface IndexFiles<File extends DiskFile> {
+  open(path: string, options: { create: boolean }): File
+}
+
+export class IndexEntries {
+  readonly entryBytes: number
+  #buffer: Buffer
+  #count: number
+  /** So many entries are in the file. */
+  #flushed: number
+  /** So many entries are only in the file, not in memory. */
+  #heldFrom = 0
+  /** Whether the file has exactly the flushed entries, durably. */
+  #isFileSure = false
+
+  /** Uses the first `count` entries of `bytes`, which are in the file already. */
+  constructor(entryBytes: number, bytes: Buffer = EMPTY, count = 0) {
+    assert(count * entryBytes <= bytes.length, 'The entries are in the buffer')
+    this.entryBytes = entryBytes
+    this.#buffer = bytes
+    this.#count = count
+    this.#flushed = count
+  }
+
+  /** `count` entries that are only in the file. For `isFileSure` see `#isFileSure`. */
+  static unloaded(entryBytes: number, { count, isFileSure }: { count: number; isFileSure: boolean }): IndexEntries {
+    const entries = new IndexEntries(entryBytes)
+    entries.#count = count
+    entries.#flushed = count
+    entries.#heldFrom = count
+    entries.#isFileSure = isFileSure
+    return entries
+  }
+
+  get buffer(): Buffer {
+    return this.#buffer
+  }
+  get count(): number {
+    return this.#count
+  }
+  get heldFrom(): number {
+    return this.#heldFrom
+  }
+  get memoryBytes(): number {
+    return this.#buffer.length
+  }
+  get unflushedBytes(): number {
+    return (this.#count - this.#flushed) * this.entryBytes
+  }
+
+  /** At most about `countMax` of the entries, evenly spread, with the last one. All must be in memory. */
+  thinned(countMax: number): Buffer {
+    assert(this.#heldFrom === 0, 'All entries are in memory')
+    const step = Math.max(1, Math.ceil(this.#count / countMax))
+    const kept = Buffer.alloc(Math.ceil(this.#count / step) * this.entryBytes)
+    // From the last one backwards.
+    for (let index = this.#count - 1, to = kept.length; index >= 0; index -= step) {
+      to -= this.entryBytes
+      this.#buffer.copy(kept, to, this.at(index), this.at(index) + this.entryBytes)
+    }
+    return kept
+  }
+
+  /** The position of an entry in the buffer. */
+  at(index: number): number {
+    assert(index >= this.#heldFrom && index < this.#count, 'The entry is in memory')
+    return (index - this.#heldFrom) * this.entryBytes
+  }
+
+  /** Adds an entry. Returns the position in the buffer at which the caller writes it. */
+  add(): number {
+    const at = (this.#count - this.#heldFrom) * this.entryBytes
+    if (at + this.entryBytes > this.#buffer.length) this.#grow(at)
+    this.#count++
+    return at
+  }
+
+  truncate(count: number): void {
+    assert(this.#heldFrom === 0, 'What is truncated is in memory')
+    assert(count <= this.#count, 'Truncation never adds entries')
+    this.#count = count
+    this.#flushed = Math.min(this.#flushed, count)
+    this.#isFileSure = false
+  }
+
+  /** Frees the memory of all entries, which are in the file. */
+  unload(): void {
+    assert(this.#flushed === this.#count, 'What is given up is in the file')
+    this.#heldFrom = this.#count
+    this.#buffer = EMPTY
+  }
+
+  /** Loads the entries that are only in the file. `bytes` is the content of the file. */
+  restore(bytes: Buffer): void {
+    const fileBytes = this.#heldFrom * this.entryBytes
+    assert(bytes.length >= fileBytes, 'The file has what is not in memory')
+    const held = this.#buffer.subarray(0, (this.#count - this.#heldFrom) * this.entryBytes)
+    this.#buffer =
+      held.length === 0 ? bytes.subarray(0, fileBytes) : Buffer.concat([bytes.subarray(0, fileBytes), held])
+    this.#heldFrom = 0
+  }
+
+  /**
+   * Writes the entries that the file lacks, and returns the file: the caller syncs and closes it. Null if none is
+   * missing.
+   */
+  flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
+    if (this.#isFileSure && this.#flushed === this.#count) return null
+    this.#isFileSure = false
+    const file = files.open(path, { create: true })
+    try {
+      this.#writeUnflushed(file)
+    } catch (error) {
+      file.close()
+      throw error
+    }
+    this.#flushed = this.#count
+    return file
+  }
+
+  #writeUnflushed(file: DiskFile): void {
+    const from = this.#flushed * this.entryBytes
+    const to = this.#count * this.entryBytes
+    const before = this.#heldFrom * this.entryBytes
+    if (to > from) file.write(this.#buffer.subarray(from - before, to - before), from)
+    file.truncate(to)
+  }
+
+  #grow(usedBytes: number): void {
+    const larger = Buffer.allocUnsafeSlow(Math.max(this.#buffer.length * 2, FIRST_CAPACITY_ENTRIES * this.entryBytes))
+    this.#buffer.copy(larger, 0, 0, usedBytes)
+    this.#buffer = larger
+  }
+}
+
+/** Whether only zeros follow, as behind the last entry of a preallocated index. */
+export function isZeroFrom(bytes: Buffer, from: number): boolean {
+  for (let i = from; i < bytes.length; i++) if (bytes[i] !== 0) return false
+  return true
+}

@@ -1,0 +1,53 @@
+/**
+ * Owns opening the files of one log, and making them durable. All its segments share one object, so that a segment needs little
+ * memory.
+ */
+import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
+import type { OpenSegments } from './open-segments.ts'
+
+export class LogFiles {
+  readonly disk: Disk
+  readonly directory: string
+  readonly openSegments: OpenSegments
+  readonly syncs: SyncQueue
+  /** The log is closed or deleted. Its paths may belong to another log by now, so no file is opened any more. */
+  isClosed = false
+
+  constructor(options: { disk: Disk; directory: string; openSegments: OpenSegments; syncs: SyncQueue }) {
+    this.disk = options.disk
+    this.directory = options.directory
+    this.openSegments = options.openSegments
+    this.syncs = options.syncs
+  }
+
+  /** As `Disk.open`. If the process cannot open more files, it first closes unused segments. */
+  open(path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile {
+    this.#assertOpen('open', path)
+    return this.openSegments.openFile(this.disk, path, options)
+  }
+
+  /**
+   * Makes the names in the log's directory durable. Rejects with DiskError, also if the log was closed meanwhile: the caller then
+   * changes no more names.
+   */
+  async syncNames(): Promise<void> {
+    await this.syncs.syncNames(this.directory)
+    this.#assertOpen('sync', this.directory)
+  }
+
+  #assertOpen(operation: string, path: string): void {
+    if (this.isClosed) throw new DiskError(`Cannot ${operation} "${path}": its log is closed`, 'EBADF')
+  }
+
+  /** Reads a file of up to some megabytes in the thread pool. Returns null if it is missing. */
+  async readWhole(path: string): Promise<Buffer | null> {
+    if (!this.disk.exists(path)) return null
+    const file = this.open(path, { readOnly: true })
+    try {
+      const bytes = Buffer.allocUnsafeSlow(file.size())
+      return (await file.read(bytes, 0)) === bytes.length ? bytes : null
+    } finally {
+      file.close()
+    }
+  }
+}

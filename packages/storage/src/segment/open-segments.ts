@@ -1,0 +1,263 @@
+/**
+ * Owns which segments of all logs of a broker are open, with their indexes in memory, and the blocks of memory for
+ * reads from files.
+ *
+ * If there are too many open segments, the least recently used ones are unloaded (their files closed, their indexes
+ * freed). Segments that were not used for a while are unloaded too. To choose them, each segment gets a second chance,
+ * so that a use only sets a flag. A segment in use is pinned: it stays open even beyond the limits. A segment loads
+ * itself again when it is used: see segment.ts.
+ */
+import { assert, ByteBudget, deferred, FreeList, freeBuffer } from '@ottla/base'
+import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
+import type { WhenFull } from '../read-lease.ts'
+
+/** The two sizes of blocks that are kept for later reads. */
+export const SMALL_BLOCK_BYTES = 64 * 1024
+export const LARGE_BLOCK_BYTES = 1024 * 1024
+
+/**
+ * How many segments stay open if the process may open at least twice as many files. More than 10,000, so that a broker
+ * with 10,000 busy partitions does not open a file for each write.
+ */
+export const OPEN_SEGMENTS_MAX = 12_000
+/** How many segments are closed when the process cannot open more files: other parts of the broker need files too. */
+const CLOSED_WHEN_SHORT = 64
+
+const REPLY_BYTES_DEFAULT = 96 * 1024 * 1024
+
+const DEFAULT_LIMITS: OpenSegmentsLimits = {
+  filesMax: 1000,
+  indexBytesMax: 64 * 1024 * 1024,
+  freeBlockBytesMax: 16 * 1024 * 1024,
+}
+
+/** Free blocks come on top of the budget of replies, so a small budget has few. */
+const FREE_BLOCKS_DIVISOR = 6
+
+/** What OpenSegments needs of a segment. */
+export interface OpenableSegment {
+  /** Used since it was last looked at. */
+  recent: boolean
+  /** How many bytes of index memory are counted for it here. */
+  countedIndexBytes: number
+  /** It cannot be unloaded now: its file is in use, or bytes are on their way to it. */
+  readonly isBusy: boolean
+  /** It stays open while idle: the kernel may forget a failed write-back of a closed file, and its next fsync would succeed. */
+  readonly isInJournal?: boolean
+  readonly indexMemoryBytes: number
+  pin(): void
+  unpin(): void
+  /** Opens the file and loads the indexes. */
+  load(indexIntervalBytes: number): Promise<void>
+  /** Closes the file and frees the memory of the indexes. */
+  unload(): void
+}
+
+export interface OpenSegmentsLimits {
+  readonly filesMax: number
+  readonly indexBytesMax: number
+  /** For free blocks. */
+  readonly freeBlockBytesMax: number
+}
+
+export interface OpenSegmentsOptions extends OpenSegmentsLimits {
+  /** For the blocks that readers use. */
+  readonly replyBytes: ByteBudget
+}
+
+export class OpenSegments {
+  readonly #limits: OpenSegmentsLimits
+  readonly #replyBytes: ByteBudget
+  readonly #freeBlockBytesMax: number
+  /** In the order of the second chances; `recent` segments were used since theirs. */
+  readonly #open = new Set<OpenableSegment>()
+  #indexBytes = 0
+  readonly #freeSmall = new FreeList<Buffer>()
+  readonly #freeLarge = new FreeList<Buffer>()
+  #freeBytes = 0
+
+  constructor({ replyBytes, ...limits }: Partial<OpenSegmentsOptions> = {}) {
+    this.#limits = { ...DEFAULT_LIMITS, ...limits }
+    this.#replyBytes = replyBytes ?? new ByteBudget('replies', REPLY_BYTES_DEFAULT)
+    this.#freeBlockBytesMax = Math.min(this.#limits.freeBlockBytesMax, this.#replyBytes.bytesMax / FREE_BLOCKS_DIVISOR)
+    assert(this.#limits.filesMax >= 1, 'At least one segment can be open')
+  }
+
+  get fileCount(): number {
+    return this.#open.size
+  }
+  /** The memory of the indexes of all open segments, as of their last use. */
+  get indexBytes(): number {
+    return this.#indexBytes
+  }
+
+  /** Loads and pins a segment; `release` unpins it. */
+  async acquire(segment: OpenableSegment, indexIntervalBytes: number): Promise<void> {
+    segment.pin()
+    try {
+      await segment.load(indexIntervalBytes)
+      this.#countIndexes(segment)
+      this.#makeRoom(segment)
+    } catch (error) {
+      segment.unpin()
+      throw error
+    }
+  }
+
+  release(segment: OpenableSegment): void {
+    segment.unpin()
+    this.#makeRoom(null)
+  }
+
+  /** As `Disk.open`. If the process cannot open more files, closes some unused segments and tries again. */
+  openFile(disk: Disk, path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile {
+    return this.whenShort(() => disk.open(path, options))
+  }
+
+  /**
+   * Runs a function that opens files, and runs it again after closing some segments if the process cannot open more.
+   */
+  whenShort<T>(run: () => T): T {
+    try {
+      return run()
+    } catch (error) {
+      if (!isShortOfFiles(error) || !this.#closeSome()) throw error
+      return run()
+    }
+  }
+
+  /** Called by a segment that has opened its file. */
+  opened(segment: OpenableSegment): void {
+    this.#open.add(segment)
+    this.#countIndexes(segment)
+    this.#makeRoom(segment)
+  }
+
+  /** Called by a segment that has closed its file. */
+  closed(segment: OpenableSegment): void {
+    this.#open.delete(segment)
+    this.#indexBytes -= segment.countedIndexBytes
+    segment.countedIndexBytes = 0
+  }
+
+  /**
+   * Unloads the segments that were not used since the last call, and frees the blocks that were not needed. `soon` may spread the
+   * work over several turns.
+   */
+  unloadIdle(soon: (act: () => void) => void = (act) => act()): void {
+    for (const segment of this.#open) {
+      this.#countIndexes(segment)
+      if (segment.recent) segment.recent = false
+      else if (!segment.isBusy) soon(() => this.#unloadUnlessUsed(segment))
+    }
+    for (const block of [...this.#freeSmall.takeIdle(), ...this.#freeLarge.takeIdle()]) {
+      this.#freeBytes -= block.length
+      freeBuffer(block)
+    }
+  }
+
+  #unloadUnlessUsed(segment: OpenableSegment): void {
+    if (this.#open.has(segment) && !segment.recent && !segment.isBusy && !segment.isInJournal) segment.unload()
+  }
+
+  /**
+   * A block of at least `bytes`. It counts in the budget of replies from before it is allocated until `giveBlock`. Null if the budget
+   * is used up and the reader skips its read then.
+   */
+  takeBlock(bytes: number, whenFull: 'exceed'): Buffer
+  takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer>
+  takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer> {
+    const size = blockBytes(bytes)
+    if (whenFull === 'exceed') this.#replyBytes.takeNow(size)
+    else if (!this.#replyBytes.tryTake(size)) return whenFull === 'skip' ? null : this.#blockLater(size)
+    return this.#block(size)
+  }
+
+  #blockLater(size: number): Promise<Buffer> {
+    const { promise, resolve } = deferred<Buffer>()
+    this.#replyBytes.take(size, () => resolve(this.#block(size)))
+    return promise
+  }
+
+  #block(size: number): Buffer {
+    if (size > LARGE_BLOCK_BYTES) return Buffer.allocUnsafeSlow(size)
+    const block = this.#freeBlocks(size).take()
+    if (block === undefined) return Buffer.allocUnsafeSlow(size)
+    this.#freeBytes -= size
+    return block
+  }
+
+  giveBlock(block: Buffer): void {
+    const size = block.length
+    if (size > LARGE_BLOCK_BYTES || this.#freeBytes + size > this.#freeBlockBytesMax) {
+      freeBuffer(block)
+    } else {
+      this.#freeBytes += size
+      this.#freeBlocks(size).give(block)
+    }
+    this.#replyBytes.give(size)
+  }
+
+  #freeBlocks(size: number): FreeList<Buffer> {
+    return size === SMALL_BLOCK_BYTES ? this.#freeSmall : this.#freeLarge
+  }
+
+  /** Checks that all bytes are counted, for tests. O(open segments). */
+  verify(): void {
+    let indexBytes = 0
+    for (const { countedIndexBytes } of this.#open) indexBytes += countedIndexBytes
+    assert(indexBytes === this.#indexBytes, 'The memory of the indexes of open segments is counted')
+    const freeBytes = this.#freeSmall.count * SMALL_BLOCK_BYTES + this.#freeLarge.count * LARGE_BLOCK_BYTES
+    assert(freeBytes === this.#freeBytes, 'The bytes of free blocks are counted')
+  }
+
+  #countIndexes(segment: OpenableSegment): void {
+    const bytes = segment.indexMemoryBytes
+    this.#indexBytes += bytes - segment.countedIndexBytes
+    segment.countedIndexBytes = bytes
+  }
+
+  /** Checks each segment at most twice: first to clear `recent`, then to unload it. */
+  #makeRoom(kept: OpenableSegment | null): void {
+    let looksLeft = this.#open.size * 2
+    for (const segment of this.#open) {
+      if (!this.#isFull() || looksLeft-- === 0) return
+      this.#giveChance(segment, kept)
+    }
+  }
+
+  #isFull(): boolean {
+    return this.#open.size > this.#limits.filesMax || this.#indexBytes > this.#limits.indexBytesMax
+  }
+
+  #giveChance(segment: OpenableSegment, kept: OpenableSegment | null): void {
+    if (segment !== kept && !segment.recent && !segment.isBusy) {
+      segment.unload()
+      return
+    }
+    segment.recent = false
+    this.#open.delete(segment)
+    this.#open.add(segment)
+  }
+
+  /** Returns whether a segment could be closed. */
+  #closeSome(): boolean {
+    let closed = 0
+    for (const segment of this.#open) {
+      if (closed === CLOSED_WHEN_SHORT) break
+      if (segment.isBusy) continue
+      segment.unload()
+      closed++
+    }
+    return closed > 0
+  }
+}
+
+function blockBytes(wantedBytes: number): number {
+  if (wantedBytes > LARGE_BLOCK_BYTES) return wantedBytes
+  return wantedBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
+}
+
+function isShortOfFiles(error: unknown): boolean {
+  return error instanceof DiskError && (error.code === 'EMFILE' || error.code === 'ENFILE')
+}

@@ -1,0 +1,190 @@
+/** Owns reads of batches from the file of a segment: usually by one read, and without copying. */
+import { assert } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+import {
+  BATCH_OVERHEAD,
+  batchBaseOffset,
+  batchLastOffset,
+  batchLastOffsetDelta,
+  batchLeaderEpoch,
+  batchMagic,
+  batchSize,
+  MAGIC_V2,
+} from '@ottla/protocol/records'
+import { CorruptLogError } from '../log-errors.ts'
+import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE } from '../read-lease.ts'
+import type { OffsetIndex } from './offset-index.ts'
+import { LARGE_BLOCK_BYTES, type OpenSegments, SMALL_BLOCK_BYTES } from './open-segments.ts'
+import { ReadEnds } from './read-ends.ts'
+
+/** The wanted batch usually starts within this distance of the indexed one. So one read is enough for both. */
+const LOOKUP_SLACK_BYTES = 8 * 1024
+/** The upper half of the largest offset, 2^53 − 1. */
+const OFFSET_HIGH_MAX = 0x1f_ffff
+
+/** A loaded segment: one of the log, or the copy of one in an object store. */
+export interface ReadableSegment {
+  readonly baseOffset: number
+  readonly writtenBytes: number
+  readonly offsetIndex: Pick<OffsetIndex, 'lookup'>
+  readonly file: Pick<DiskFile, 'read' | 'path'>
+  readEnds: ReadEnds | null
+}
+
+/** Whole batches of the pinned segment; null if all its batches end before the offset. */
+export async function readSegment(
+  segment: ReadableSegment,
+  request: ReadRequest,
+  shared: OpenSegments,
+): Promise<ReadLease | null> {
+  segment.readEnds ??= new ReadEnds()
+  const { readEnds } = segment
+  let position = readEnds.positionOf(request.offset) ?? segment.offsetIndex.lookup(request.offset)
+  // A reader that may take no more than a small block holds has a reason: there is little memory.
+  const firstBytesMax = request.maxBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
+  let wantedBytes = Math.min(request.maxBytes + LOOKUP_SLACK_BYTES, firstBytesMax)
+  const end = segment.writtenBytes
+  while (position < end) {
+    const blockBytes = Math.min(Math.max(wantedBytes, BATCH_OVERHEAD), end - position)
+    const block = await shared.takeBlock(blockBytes, request.whenFull ?? 'exceed')
+    if (block === null) return SKIPPED_LEASE
+    const into = block.subarray(0, Math.min(block.length, end - position))
+    const bytes = await readInto(segment, into, position).catch((error: unknown) => {
+      shared.giveBlock(block)
+      throw error
+    })
+    const found = selectOrGiveBack(into.subarray(0, bytes), request, {
+      segment,
+      position,
+      giveBack: () => shared.giveBlock(block),
+    })
+    if (found.kind === 'batches') {
+      readEnds.ended(request.offset, { offset: found.endOffset, position: position + found.to })
+      return new BlockLease(shared, block, into.subarray(found.from, found.to), found.epochMax)
+    }
+    shared.giveBlock(block)
+    if (found.kind === 'nothing') return EMPTY_LEASE
+    position += found.at
+    const isRepeated = found.at === 0 && found.bytes <= into.length
+    if (isRepeated || (position < end && position + found.bytes > end)) {
+      throw corrupt({ segment, position }, 'the file ends inside it')
+    }
+    wantedBytes = Math.max(found.bytes, Math.min(request.maxBytes, LARGE_BLOCK_BYTES))
+  }
+  return null
+}
+
+function readInto(segment: ReadableSegment, into: Buffer, position: number): Promise<number> {
+  assert(into.length > 0, 'A read has room for something')
+  return segment.file.read(into, position)
+}
+
+type Selection =
+  | {
+      readonly kind: 'batches'
+      readonly from: number
+      readonly to: number
+      readonly endOffset: number
+      readonly epochMax: number
+    }
+  /** The batch with the offset is there, but the limits of the request exclude it. */
+  | { readonly kind: 'nothing' }
+  /** The next read must begin at `at` and have at least `bytes`. */
+  | { readonly kind: 'more'; readonly at: number; readonly bytes: number }
+
+interface ReadPlace {
+  readonly segment: ReadableSegment
+  /** The position of the first byte of the buffer in the file. */
+  readonly position: number
+}
+
+function selectOrGiveBack(
+  buffer: Buffer,
+  request: ReadRequest,
+  { giveBack, ...place }: ReadPlace & { readonly giveBack: () => void },
+): Selection {
+  try {
+    return selectBatches(buffer, request, place)
+  } catch (error) {
+    giveBack()
+    throw error
+  }
+}
+
+function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): Selection {
+  let from = 0
+  while (from + BATCH_OVERHEAD <= buffer.length) {
+    const bytes = checkedSize(buffer, from, place)
+    if (batchLastOffset(buffer, from) >= request.offset) break
+    from += bytes
+  }
+  if (from + BATCH_OVERHEAD > buffer.length) return { kind: 'more', at: from, bytes: BATCH_OVERHEAD }
+  const firstBytes = batchSize(buffer, from)
+  if (batchBaseOffset(buffer, from) >= request.maxOffset) return { kind: 'nothing' }
+  if (firstBytes > request.maxBytes && !request.minOneBatch) return { kind: 'nothing' }
+  if (from + firstBytes > buffer.length) return { kind: 'more', at: from, bytes: firstBytes }
+  const limit = Math.min(buffer.length, from + request.maxBytes)
+  let last = from
+  let to = from + firstBytes
+  while (to + BATCH_OVERHEAD <= limit) {
+    // The batches before a damaged one are returned. A read that begins at the damaged one gets the error.
+    if (headerProblem(buffer, to, place.segment) !== null) break
+    const next = to + batchSize(buffer, to)
+    if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
+    last = to
+    to = next
+  }
+  return {
+    kind: 'batches',
+    from,
+    to,
+    endOffset: batchLastOffset(buffer, last) + 1,
+    epochMax: batchLeaderEpoch(buffer, last),
+  }
+}
+
+function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadPlace): number {
+  const problem = headerProblem(buffer, at, segment)
+  if (problem !== null) throw corrupt({ segment, position: position + at }, problem)
+  return batchSize(buffer, at)
+}
+
+/**
+ * Why no batch of the segment can begin here, or null. The body is not checked: the client does that with the checksum.
+ */
+function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegment): string | null {
+  if (batchSize(buffer, at) < BATCH_OVERHEAD) return `its size is ${batchSize(buffer, at)}`
+  if (batchMagic(buffer, at) !== MAGIC_V2) return `its version is ${batchMagic(buffer, at)}`
+  if (batchLastOffsetDelta(buffer, at) < 0) return 'it ends before it begins'
+  // Read as two halves, because a number that is no offset may be too large for one.
+  const isOffset = buffer.readUInt32BE(at) <= OFFSET_HIGH_MAX && batchBaseOffset(buffer, at) >= baseOffset
+  return isOffset ? null : 'its offset is not one of its segment'
+}
+
+function corrupt({ segment, position }: ReadPlace, problem: string): CorruptLogError {
+  return new CorruptLogError(`Cannot read batch in "${segment.file.path}" at ${position}: ${problem}`)
+}
+
+/** Batches that were read into a block of `OpenSegments`. */
+export class BlockLease implements ReadLease {
+  readonly parts: readonly Buffer[]
+  readonly bytes: number
+  readonly isCounted = true
+  readonly epochMax: number | undefined
+  readonly #shared: OpenSegments
+  #block: Buffer | null
+
+  constructor(shared: OpenSegments, block: Buffer, part: Buffer, epochMax: number | undefined) {
+    this.parts = [part]
+    this.epochMax = epochMax
+    this.bytes = part.length
+    this.#shared = shared
+    this.#block = block
+  }
+
+  release(): void {
+    assert(this.#block !== null, 'A lease is released once')
+    this.#shared.giveBlock(this.#block)
+    this.#block = null
+  }
+}

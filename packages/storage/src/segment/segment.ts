@@ -1,0 +1,518 @@
+/**
+ * Owns one segment of a log: the file `<base offset>.log`, which contains only record batches back to back, and its two
+ * indexes. The base offset is the end offset of the log when the segment was begun, in 20 digits.
+ *
+ * Validity: each batch starts where the one before it ends, with a larger offset. Crash rule: the synced part is
+ * complete. Anything may follow it, and recovery.ts cuts the file at the first batch that is incomplete or has a wrong
+ * checksum.
+ *
+ * A segment can be unloaded: its file is closed, and the entries of its indexes are not in memory. OpenSegments decides
+ * when. A read loads the segment again, a write only opens the file: the active segment always knows the ends of its
+ * indexes.
+ */
+import { assert } from '@ottla/base'
+import { DiskError, type DiskFile } from '@ottla/base/disk'
+import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchMaxTimestamp } from '@ottla/protocol/records'
+import {
+  fileName,
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  SWAP_SUFFIX,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+} from '../files/file-names.ts'
+import { CorruptLogError } from '../log-errors.ts'
+import { type BatchVisitor, type ScanRange, scanBatches } from './batch-scan.ts'
+import { deletedAmong, renameToDeleted, SEGMENT_SUFFIXES } from './deleted-names.ts'
+import { indexesFromBatches } from './index-rebuild.ts'
+import type { LogFiles } from './log-files.ts'
+import type { OffsetIndex } from './offset-index.ts'
+import type { ReadEnds } from './read-ends.ts'
+import {
+  type IndexedBatch,
+  type IndexesEnd,
+  indexedBatch,
+  SegmentIndexes,
+  type SegmentTimestamps,
+} from './segment-indexes.ts'
+import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
+import { cutTransactionIndex } from './transaction-index.ts'
+
+export { type IndexedBatch, indexedBatch, type SegmentTimestamps }
+
+/** With more new bytes of an index, the next write of batches also writes the index. */
+const UNFLUSHED_INDEX_BYTES_MAX = 64 * 1024
+
+/** What a clean close remembers of a segment, so that the next start need not look at its files. */
+export interface SegmentSummary {
+  readonly baseOffset: number
+  readonly bytes: number
+  readonly createdMs: number
+  /** Null: it has to be read. */
+  readonly firstTimestamp: number | null
+  readonly largestTimestamp: number | null
+}
+
+export class Segment {
+  readonly baseOffset: number
+  readonly #logFiles: LogFiles
+  /** The size of all appended batches, also of those that are not in the file yet. */
+  bytes = 0
+  /** The size of the batches that are in the file. */
+  writtenBytes = 0
+  /** Written to since its last sync began. Only the log's writer uses this. */
+  unsynced = false
+  /** It has batches that only the journal has durably, and no sync of its file has begun since. */
+  isInJournal = false
+  /** Its size at the last recovery mark, and the monotonic time of that mark. */
+  markedBytes = 0
+  markedMs = 0
+  /** When the segment was begun. Used if its records have no timestamps. */
+  createdMs = 0
+  /** Used since OpenSegments last checked it. */
+  recent = false
+  /** The index memory that OpenSegments has counted for it. */
+  countedIndexBytes = 0
+  /** Null until the segment was read, and after it was truncated or unloaded. Only segment-read.ts uses it. */
+  readEnds: ReadEnds | null = null
+  /** The number of reads, syncs and scans that need the file open. */
+  #pins = 0
+  #file: DiskFile | null = null
+  /** Never null in the active segment. */
+  #indexes: SegmentIndexes | null = null
+  #isActive = false
+  #loading: Promise<void> | null = null
+  /** Null until the segment was loaded or appended to. */
+  #largestTimestamp: number | null = null
+  /** The time of the last write to its file; null if it must be read again. */
+  #lastChangeMs: number | null = null
+  /** The largest timestamp of the first batch; null if it must be read first, −1 if it has none. */
+  #firstTimestamp: number | null = null
+  #closesWhenUnpinned = false
+  /**
+   * `swap`: a compacted segment whose files get their final names soon. `retired`: its files are renamed, and are removed when no
+   * reader needs them. `removed`: their removal has begun.
+   */
+  #stage: 'swap' | 'named' | 'retired' | 'removed' = 'named'
+
+  constructor(logFiles: LogFiles, baseOffset: number) {
+    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'A base offset is a whole number, not negative')
+    this.#logFiles = logFiles
+    this.baseOffset = baseOffset
+  }
+
+  /**
+   * Begins the active segment with an empty file, even if there was one with this name. The name is durable when the
+   * directory is synced.
+   */
+  static create(logFiles: LogFiles, options: { baseOffset: number; nowMs: number }): Segment {
+    const segment = new Segment(logFiles, options.baseOffset)
+    segment.createdMs = options.nowMs
+    segment.#open({ create: true }).truncate(0)
+    segment.beginIndexes()
+    segment.activate()
+    return segment
+  }
+
+  /** A segment that is on the disk. It is not opened or read yet. */
+  static existing(logFiles: LogFiles, baseOffset: number): Segment {
+    return Segment.#stored(logFiles, baseOffset, 'named')
+  }
+
+  static #stored(logFiles: LogFiles, baseOffset: number, stage: 'swap' | 'named'): Segment {
+    const segment = new Segment(logFiles, baseOffset)
+    segment.#stage = stage
+    const stat = logFiles.disk.stat(segment.path(LOG_SUFFIX))
+    assert(stat !== null, 'The segment is on the disk')
+    segment.bytes = stat.size
+    segment.writtenBytes = stat.size
+    segment.createdMs = stat.modifiedMs
+    return segment
+  }
+
+  /** As `existing`, for a compacted segment whose files are still named `.swap`: see segment-swap.ts. */
+  static swapped(logFiles: LogFiles, baseOffset: number): Segment {
+    return Segment.#stored(logFiles, baseOffset, 'swap')
+  }
+
+  /** A segment as it was when its log was closed. It is not loaded. */
+  static remembered(logFiles: LogFiles, summary: SegmentSummary): Segment {
+    const segment = new Segment(logFiles, summary.baseOffset)
+    segment.bytes = summary.bytes
+    segment.writtenBytes = summary.bytes
+    segment.markedBytes = summary.bytes
+    segment.createdMs = summary.createdMs
+    segment.#firstTimestamp = summary.firstTimestamp
+    segment.#largestTimestamp = summary.largestTimestamp === null ? null : storedTimestamp(summary.largestTimestamp)
+    return segment
+  }
+
+  get summary(): SegmentSummary {
+    const { baseOffset, bytes, createdMs, largestTimestamp } = this
+    return { baseOffset, bytes, createdMs, firstTimestamp: this.#firstTimestamp, largestTimestamp }
+  }
+  /** Known also while they are unloaded. Only for the active segment. */
+  get activeIndexes(): SegmentIndexes {
+    assert(this.#indexes !== null, 'An active segment knows its indexes')
+    return this.#indexes
+  }
+
+  get file(): DiskFile {
+    assert(this.#file !== null, 'The segment is open')
+    return this.#file
+  }
+  get isOpen(): boolean {
+    return this.#file !== null
+  }
+  get offsetIndex(): OffsetIndex {
+    return this.#loadedIndexes().offset
+  }
+  get timeIndex(): TimeIndex {
+    return this.#loadedIndexes().time
+  }
+  get hasIndexes(): boolean {
+    return this.#indexes?.areWhole === true
+  }
+  get indexMemoryBytes(): number {
+    return this.#indexes?.memoryBytes ?? 0
+  }
+  /** The file is in use, or batches are not written yet: the segment cannot be unloaded now. */
+  get isBusy(): boolean {
+    return this.#pins > 0 || this.writtenBytes < this.bytes
+  }
+  get isPinned(): boolean {
+    return this.#pins > 0
+  }
+
+  path(suffix: string): string {
+    const path = `${this.#logFiles.directory}/${fileName(this.baseOffset, suffix)}`
+    return this.#stage === 'swap' ? path + SWAP_SUFFIX : path
+  }
+
+  open(): DiskFile {
+    return this.#open()
+  }
+
+  /** The files of the compacted segment have their final names now. */
+  named(): void {
+    assert(this.#stage === 'swap', 'A segment gets its final names once')
+    this.#stage = 'named'
+  }
+
+  beginIndexes(): void {
+    this.#indexes = SegmentIndexes.empty(this.baseOffset)
+    this.#largestTimestamp = -1
+  }
+
+  /** The indexes are in their files. `areFilesSure`: these have exactly the entries up to `end`, durably. */
+  resumeIndexes(end: IndexesEnd, { areFilesSure }: { areFilesSure: boolean }): void {
+    this.#indexes = SegmentIndexes.unloaded(this.baseOffset, end, areFilesSure)
+  }
+
+  /** Makes it the active segment, to which batches are appended. Its indexes must be known. */
+  activate(): void {
+    assert(this.#indexes !== null, 'An active segment knows its indexes')
+    this.#isActive = true
+  }
+
+  /** Adds a batch to the indexes and the size. The caller writes its bytes later. */
+  add(batch: IndexedBatch, indexIntervalBytes: number): void {
+    if (this.bytes === 0) this.#firstTimestamp = batch.maxTimestamp
+    this.activeIndexes.add(batch, this.bytes, indexIntervalBytes)
+    this.bytes += batch.bytes
+  }
+
+  /** Writes bytes behind the written ones. */
+  write(bytes: Buffer): void {
+    this.recent = true
+    const file = this.#file ?? this.#open()
+    file.write(bytes, this.writtenBytes)
+    this.writtenBytes += bytes.length
+    this.#lastChangeMs = null
+    assert(this.writtenBytes <= this.bytes, 'Only what was added is written')
+    if (this.activeIndexes.unflushedBytes > UNFLUSHED_INDEX_BYTES_MAX) this.flushIndexes().forEach(closeFile)
+  }
+
+  /**
+   * Ends the segment: adds the last entry of the time index and writes both indexes. The caller syncs and closes the
+   * files.
+   */
+  seal(): DiskFile[] {
+    this.activeIndexes.seal()
+    return this.flushIndexes()
+  }
+
+  /** For a segment that is not the active one any more. */
+  deactivate(): void {
+    if (!this.#isActive) return
+    this.#largestTimestamp = this.activeIndexes.maxTimestamp
+    this.#isActive = false
+  }
+
+  /** Writes the new entries of the indexes. The caller closes the returned files. */
+  flushIndexes(): DiskFile[] {
+    return this.activeIndexes.flush(this.#logFiles, this.#indexPaths)
+  }
+
+  get #indexPaths() {
+    return { offset: this.path(OFFSET_INDEX_SUFFIX), time: this.path(TIME_INDEX_SUFFIX) }
+  }
+
+  /** Opens the file and loads the indexes. Rebuilds them if they are missing or wrong. */
+  load(indexIntervalBytes: number): Promise<void> {
+    this.recent = true
+    if (this.#file !== null && this.hasIndexes) return Promise.resolve()
+    this.#loading ??= this.#load(indexIntervalBytes).finally(() => {
+      this.#loading = null
+    })
+    return this.#loading
+  }
+
+  /**
+   * Closes the file and frees the memory of the indexes, as far as they are in their files. The next use loads them
+   * again.
+   */
+  unload(): void {
+    assert(!this.isBusy, 'A segment in use is not unloaded')
+    this.readEnds = null
+    this.#closeFile()
+    if (this.#isActive && !this.isRetired && !this.#logFiles.isClosed) this.#unloadIndexes()
+    else this.#dropIndexes()
+  }
+
+  /** For a log that is being closed: closes the file now, or when the last reader is done. */
+  close(): void {
+    if (this.#pins === 0) this.#closeAndForget()
+    else this.#closesWhenUnpinned = true
+  }
+
+  pin(): void {
+    this.#pins++
+  }
+
+  unpin(): void {
+    this.#pins--
+    assert(this.#pins >= 0, 'Pins are counted')
+    if (this.#pins === 0 && this.#closesWhenUnpinned) this.#closeAndForget()
+  }
+
+  /** Visits the batches of the file, which stays open meanwhile: see batch-scan.ts. */
+  async scan(range: ScanRange, visit: BatchVisitor): Promise<number> {
+    this.pin()
+    try {
+      return await scanBatches(this.open(), range, visit)
+    } finally {
+      this.unpin()
+    }
+  }
+
+  /** The largest timestamp of the first batch, which must be written; −1 if it has none. Throws DiskError, CorruptLogError. */
+  get firstTimestamp(): number {
+    if (this.#firstTimestamp !== null) return this.#firstTimestamp
+    assert(this.writtenBytes > 0, 'The first batch is in the file')
+    const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
+    const file = this.open()
+    if (file.readSync(header, 0) < BATCH_OVERHEAD || batchBaseOffset(header, 0) < this.baseOffset) {
+      throw new CorruptLogError(`Cannot read the first batch of "${file.path}": the file has another one, or none`)
+    }
+    this.#firstTimestamp = batchMaxTimestamp(header, 0)
+    return this.#firstTimestamp
+  }
+
+  /** The segment must be loaded, and its first batch written. */
+  async timestamps(): Promise<SegmentTimestamps> {
+    await this.learnRetentionTime()
+    return { firstMs: this.firstTimestamp, largestMs: this.retentionTimeMs ?? this.createdMs }
+  }
+
+  /** The largest timestamp in the segment; −1 if there is none, null if the segment must be loaded first. */
+  get largestTimestamp(): number | null {
+    return this.#isActive ? this.activeIndexes.maxTimestamp : this.#largestTimestamp
+  }
+
+  /** The time for retention (retention.ts); null if `learnRetentionTime` must read it first. */
+  get retentionTimeMs(): number | null {
+    const largest = this.largestTimestamp
+    return largest === null || largest >= 0 ? largest : this.#lastChangeMs
+  }
+
+  /** Reads `retentionTimeMs`. Returns false if the time index is not enough: then the segment must be loaded first. */
+  async learnRetentionTime(): Promise<boolean> {
+    if (this.largestTimestamp === null) {
+      const timestamp = await readLastTimestamp(this.#logFiles, this.path(TIME_INDEX_SUFFIX))
+      // If the segment was loaded or replaced during the read, the value from the file is not needed or wrong.
+      if (!this.isRetired) this.#largestTimestamp ??= timestamp
+    }
+    const largest = this.largestTimestamp
+    if (largest === null) return false
+    if (largest < 0) this.#lastChangeMs = this.#logFiles.disk.stat(this.path(LOG_SUFFIX))?.modifiedMs ?? this.createdMs
+    return true
+  }
+
+  /** Cuts the file at `position`, where the last whole batch ends. */
+  endAt(position: number): void {
+    const file = this.open()
+    assert(position <= this.bytes || position <= file.size(), 'A segment is never made longer')
+    if (position < file.size()) file.truncate(position)
+    this.readEnds = null
+    this.bytes = position
+    this.writtenBytes = position
+    if (position === 0) this.#firstTimestamp = null
+  }
+
+  /**
+   * Reads the batches from the last indexed one to the end. Restores the largest timestamp and the bytes since the last
+   * entry, which no file has. Returns the end offset, and the position behind the last whole batch.
+   */
+  async readEnd(): Promise<{ endOffset: number; position: number }> {
+    const indexes = this.#loadedIndexes()
+    indexes.beginEnd()
+    const from = indexes.offset.lastPosition
+    let endOffset = this.baseOffset
+    const position = await this.scan({ from, to: this.bytes, depth: 'headers' }, (buffer, at) => {
+      endOffset = batchLastOffset(buffer, at) + 1
+      indexes.noteTimestamp(batchMaxTimestamp(buffer, at), endOffset - 1)
+      return true
+    })
+    indexes.endAt(position)
+    return { endOffset, position }
+  }
+
+  /** Cuts off all batches that end at or beyond `offset`. The segment must be loaded. The caller syncs the file. */
+  async truncateTo(offset: number): Promise<void> {
+    let from = this.offsetIndex.lookup(offset)
+    from = await this.scan({ from, to: this.bytes, depth: 'headers' }, (buffer, at) => {
+      return batchLastOffset(buffer, at) < offset
+    })
+    this.#loadedIndexes().truncateTo(offset)
+    this.endAt(from)
+    this.markedBytes = 0
+    await cutTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
+    const end = await this.readEnd()
+    assert(end.position === from && end.endOffset <= offset, 'A truncated segment ends where it was cut')
+  }
+
+  /**
+   * Removes the segment from the log. Its files are renamed now, so that a start ignores them, and closed when the last
+   * reader is done. Throws DiskError; the segment then stays as it is, if `isNamed`.
+   */
+  retire(): void {
+    assert(this.#stage === 'named', 'A segment is retired once')
+    renameToDeleted(this.#logFiles.disk, this.#paths)
+    this.#stage = 'retired'
+    this.close()
+  }
+
+  /** Whether its files have the names that a start looks for. Throws DiskError. */
+  get isNamed(): boolean {
+    return this.#logFiles.disk.exists(this.path(LOG_SUFFIX))
+  }
+
+  /** The paths of the retired files, for their removal. Empty while a reader has the segment pinned. */
+  takeRemovable(): string[] {
+    if (this.#stage !== 'retired' || this.#pins > 0) return []
+    this.#stage = 'removed'
+    return deletedAmong(this.#logFiles.disk, this.#paths)
+  }
+
+  get #paths(): string[] {
+    return SEGMENT_SUFFIXES.map((suffix) => this.path(suffix))
+  }
+
+  get isRetired(): boolean {
+    return this.#stage === 'retired' || this.#stage === 'removed'
+  }
+
+  verify(): void {
+    assert(this.writtenBytes <= this.bytes, 'Only what was added is written')
+    assert(!this.#isActive || this.#indexes !== null, 'An active segment knows its indexes')
+    this.#indexes?.verify(this.bytes)
+  }
+
+  #open(options: { create?: boolean } = {}): DiskFile {
+    if (this.#file !== null) return this.#file
+    this.recent = true
+    const file = this.#logFiles.open(this.path(LOG_SUFFIX), options)
+    this.#file = file
+    // Pinned, because OpenSegments may now unload other segments, and that may open files and run out of them.
+    this.#pins++
+    try {
+      this.#logFiles.openSegments.opened(this)
+    } finally {
+      this.#pins--
+    }
+    return file
+  }
+
+  #closeFile(): void {
+    const file = this.#file
+    this.#file = null
+    file?.close()
+    this.#logFiles.openSegments.closed(this)
+  }
+
+  #closeAndForget(): void {
+    this.#closeFile()
+    this.#dropIndexes()
+  }
+
+  #dropIndexes(): void {
+    if (this.#indexes?.areWhole) this.#largestTimestamp = this.#indexes.maxTimestamp
+    this.#indexes = null
+  }
+
+  /** If the entries cannot be written, they stay in memory. Nothing is lost by that. */
+  #unloadIndexes(): void {
+    try {
+      if (this.activeIndexes.unflushedBytes > 0) this.flushIndexes().forEach(closeFile)
+    } catch (error) {
+      if (error instanceof DiskError) return
+      throw error
+    }
+    this.activeIndexes.unload()
+  }
+
+  async #load(indexIntervalBytes: number): Promise<void> {
+    this.open()
+    if (this.hasIndexes) return
+    const offset = await this.#logFiles.readWhole(this.path(OFFSET_INDEX_SUFFIX))
+    const time = await this.#logFiles.readWhole(this.path(TIME_INDEX_SUFFIX))
+    // If the segment was replaced meanwhile, these files belong to the new segment.
+    const areTaken = !this.isRetired && (await this.#takeIndexes(offset, time))
+    if (!areTaken) await this.#rebuildIndexes(indexIntervalBytes)
+    if (!this.#isActive) this.#largestTimestamp = this.#loadedIndexes().maxTimestamp
+  }
+
+  /** Returns false if a file is missing or not valid. */
+  async #takeIndexes(offset: Buffer | null, time: Buffer | null): Promise<boolean> {
+    if (offset === null || time === null) return false
+    if (this.#indexes !== null) return this.#indexes.restore({ offset, time }, this.bytes)
+    this.#indexes = await SegmentIndexes.stored({ offset, time }, this)
+    return this.#indexes !== null
+  }
+
+  /** Batches that are appended meanwhile are in the old indexes, so their entries are taken from there. */
+  async #rebuildIndexes(indexIntervalBytes: number): Promise<void> {
+    const to = this.writtenBytes
+    const { indexes, end } = await indexesFromBatches(this, to, indexIntervalBytes)
+    if (end < to && this.#isActive) {
+      throw new CorruptLogError(`Cannot index "${this.file.path}": no whole batch at ${end} of ${to} bytes`)
+    }
+    if (this.#indexes !== null) indexes.continueWith(this.#indexes)
+    if (!this.#isActive) indexes.seal()
+    this.#indexes = indexes
+    // Behind damage there are no entries, so these indexes stay in memory only. A read behind the damage reports it.
+    if (this.isRetired || end < to) return
+    if (this.#isActive) this.flushIndexes().forEach(closeFile)
+    else await indexes.storeWhole(this.#logFiles, this.#indexPaths, () => !this.isRetired && !this.#logFiles.isClosed)
+  }
+
+  #loadedIndexes(): SegmentIndexes {
+    assert(this.#indexes?.areWhole === true, 'The indexes are loaded')
+    return this.#indexes
+  }
+}
+
+function closeFile(file: DiskFile): void {
+  file.close()
+}

@@ -1,0 +1,204 @@
+/**
+ * Owns `<base offset>.timeindex`: the offset from which a search for a timestamp begins.
+ *
+ * | offset | bytes | field                                                                              |
+ * | ------ | ----- | ---------------------------------------------------------------------------------- |
+ * | 0      | 8     | the largest timestamp so far in the segment, in ms                                 |
+ * | 8      | 4     | last offset of the batch that holds it − base offset of the segment                |
+ *
+ * Big-endian, entries back to back, timestamps strictly increasing and offsets never decreasing, zeros allowed behind
+ * the last entry. Each entry of the offset index gets one here, if the largest timestamp has grown since the last one.
+ * The end of a segment adds another, so that the last entry of a sealed segment has its largest timestamp. Crash rule:
+ * as in offset-index.ts.
+ */
+
+import { assert, firstIndex } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+import { readTimestamp, writeTimestamp } from '@ottla/protocol/records'
+import { IndexEntries, type IndexFiles, isZeroFrom } from './index-entries.ts'
+import type { LogFiles } from './log-files.ts'
+
+export const TIME_ENTRY_BYTES = 12
+
+/** What an append needs to know of an index whose entries are not in memory; −1 without entries. */
+export interface TimeIndexEnd {
+  readonly count: number
+  readonly lastTimestamp: number
+  readonly lastOffset: number
+}
+
+export class TimeIndex {
+  readonly #baseOffset: number
+  readonly #entries: IndexEntries
+  #lastTimestamp = -1
+  #lastOffset = -1
+
+  constructor(baseOffset: number, entries = new IndexEntries(TIME_ENTRY_BYTES)) {
+    this.#baseOffset = baseOffset
+    this.#entries = entries
+    this.#readLast()
+  }
+
+  /** Reads the bytes of an index file. Returns null if they break a rule. */
+  static parse(bytes: Buffer, baseOffset: number): TimeIndex | null {
+    const count = countEntries(bytes)
+    return count === null ? null : new TimeIndex(baseOffset, new IndexEntries(TIME_ENTRY_BYTES, bytes, count))
+  }
+
+  /** An index whose entries are only in the file. */
+  static unloaded(baseOffset: number, end: TimeIndexEnd, isFileSure: boolean): TimeIndex {
+    const { count } = end
+    const index = new TimeIndex(baseOffset, IndexEntries.unloaded(TIME_ENTRY_BYTES, { count, isFileSure }))
+    index.#lastTimestamp = end.lastTimestamp
+    index.#lastOffset = end.lastOffset
+    return index
+  }
+
+  get count(): number {
+    return this.#entries.count
+  }
+  get memoryBytes(): number {
+    return this.#entries.memoryBytes
+  }
+  get unflushedBytes(): number {
+    return this.#entries.unflushedBytes
+  }
+  /** Whether all entries are in memory. `lookup` and `truncateTo` need that. */
+  get isWhole(): boolean {
+    return this.#entries.heldFrom === 0
+  }
+  /** −1 without entries. */
+  get lastTimestamp(): number {
+    return this.#lastTimestamp
+  }
+  /** −1 without entries. */
+  get lastOffset(): number {
+    return this.#lastOffset
+  }
+  get end(): TimeIndexEnd {
+    return { count: this.count, lastTimestamp: this.#lastTimestamp, lastOffset: this.#lastOffset }
+  }
+
+  /** Adds an entry if the timestamp is larger than that of the last entry. */
+  maybeAppend(timestamp: number, offset: number): void {
+    if (timestamp <= this.#lastTimestamp) return
+    assert(offset >= this.#baseOffset && offset >= this.#lastOffset, 'Offsets of the time index do not decrease')
+    const at = this.#entries.add()
+    writeTimestamp(this.#entries.buffer, timestamp, at)
+    this.#entries.buffer.writeInt32BE(offset - this.#baseOffset, at + 8)
+    this.#lastTimestamp = timestamp
+    this.#lastOffset = offset
+  }
+
+  /** An offset before which no record of the segment has this timestamp or a larger one. */
+  lookup(timestamp: number): number {
+    const found = this.#lastBelow(timestamp)
+    return found < 0 ? this.#baseOffset : this.#offset(found)
+  }
+
+  /** Drops the entries of batches that end at or beyond `offset`. */
+  truncateTo(offset: number): void {
+    let count = this.count
+    while (count > 0 && this.#offset(count - 1) >= offset) count--
+    this.#entries.truncate(count)
+    this.#readLast()
+  }
+
+  /** A smaller index in the form of the file. With it, a search begins earlier. */
+  thinned(countMax: number): Buffer {
+    return this.#entries.thinned(countMax)
+  }
+
+  /** Frees the memory of the entries, which are in the file. */
+  unload(): void {
+    this.#entries.unload()
+  }
+
+  /**
+   * Loads the missing entries from the bytes of the file. Returns false, and changes nothing, if they are not valid.
+   */
+  restore(bytes: Buffer): boolean {
+    const count = this.#entries.heldFrom
+    const own = bytes.subarray(0, count * TIME_ENTRY_BYTES)
+    if (countEntries(own) !== count) return false
+    this.#entries.restore(own)
+    return true
+  }
+
+  /** Adds the later entries that another index of the same segment has in memory. */
+  addHeldOf(other: TimeIndex): void {
+    for (let i = other.#entries.heldFrom; i < other.count; i++) this.maybeAppend(other.#timestamp(i), other.#offset(i))
+  }
+
+  flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
+    return this.#entries.flush(files, path)
+  }
+
+  verify(): void {
+    for (let i = this.#entries.heldFrom + 1; i < this.count; i++) {
+      assert(this.#timestamp(i) > this.#timestamp(i - 1), 'Indexed timestamps increase')
+      assert(this.#offset(i) >= this.#offset(i - 1), 'Offsets of the time index do not decrease')
+    }
+  }
+
+  #lastBelow(timestamp: number): number {
+    return firstIndex((index) => this.#timestamp(index) >= timestamp, { to: this.count }) - 1
+  }
+
+  #readLast(): void {
+    const isHeld = this.count > this.#entries.heldFrom
+    this.#lastTimestamp = isHeld ? this.#timestamp(this.count - 1) : -1
+    this.#lastOffset = isHeld ? this.#offset(this.count - 1) : -1
+  }
+
+  #timestamp(index: number): number {
+    return storedTimestamp(readTimestamp(this.#entries.buffer, this.#entries.at(index)))
+  }
+
+  #offset(index: number): number {
+    return this.#entries.buffer.readInt32BE(this.#entries.at(index) + 8) + this.#baseOffset
+  }
+}
+
+/**
+ * Earlier versions stored 2^53 − 1 for all later timestamps. So a segment with it may have any later one, and is searched for each.
+ */
+export function storedTimestamp(timestamp: number): number {
+  return timestamp === Number.MAX_SAFE_INTEGER ? Number.MAX_VALUE : timestamp
+}
+
+/** The number of entries; null if the bytes break a rule. */
+function countEntries(bytes: Buffer): number | null {
+  const entries = Math.floor(bytes.length / TIME_ENTRY_BYTES)
+  let count = 0
+  let lastTimestamp = -1
+  let lastOffset = 0
+  for (; count < entries; count++) {
+    const at = count * TIME_ENTRY_BYTES
+    const timestamp = readTimestamp(bytes, at)
+    const offset = bytes.readInt32BE(at + 8)
+    if (timestamp <= lastTimestamp || offset < lastOffset) break
+    lastTimestamp = timestamp
+    lastOffset = offset
+  }
+  if (!isZeroFrom(bytes, count * TIME_ENTRY_BYTES)) return null
+  // A record with timestamp 0 at the base offset has an entry of zeros. If only zeros follow, it was no entry.
+  return count === 1 && lastTimestamp === 0 && lastOffset === 0 && bytes.length > TIME_ENTRY_BYTES ? 0 : count
+}
+
+/** The last timestamp in the index file of a sealed segment; null if only reading the whole file can tell. */
+export async function readLastTimestamp(logFiles: LogFiles, path: string): Promise<number | null> {
+  if (!logFiles.disk.exists(path)) return null
+  const file = logFiles.open(path, { readOnly: true })
+  try {
+    const bytes = file.size()
+    if (bytes === 0 || bytes % TIME_ENTRY_BYTES !== 0) return null
+    const entry = Buffer.allocUnsafe(TIME_ENTRY_BYTES)
+    const read = await file.read(entry, bytes - TIME_ENTRY_BYTES)
+    const timestamp = readTimestamp(entry, 0)
+    // Zeros may follow the last entry.
+    return read === TIME_ENTRY_BYTES && timestamp > 0 ? storedTimestamp(timestamp) : null
+  } finally {
+    file.close()
+  }
+}

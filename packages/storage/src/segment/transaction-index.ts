@@ -1,0 +1,125 @@
+/**
+ * Owns `<base offset>.txnindex`: the aborted transactions whose abort marker lies in the segment.
+ *
+ * | offset | bytes | field                                                              |
+ * | ------ | ----- | ------------------------------------------------------------------ |
+ * | 0      | 2     | version = 0                                                        |
+ * | 2      | 8     | producerId                                                         |
+ * | 10     | 8     | firstOffset: of the transaction                                    |
+ * | 18     | 8     | lastOffset: of the abort marker                                    |
+ * | 26     | 8     | lastStableOffset: as of the marker                                 |
+ *
+ * Big-endian, entries back to back, in the order of the markers. A segment without entries has no file.
+ *
+ * Crash rule: an incomplete entry at the end is ignored. When a segment is cut, the entries whose marker is cut off are
+ * removed too.
+ */
+import type { DiskFile } from '@ottla/base/disk'
+import { readInt64, writeInt64 } from '@ottla/protocol/records'
+import { CorruptLogError } from '../log-errors.ts'
+import type { LogFiles } from './log-files.ts'
+
+/** A transaction whose records no consumer is shown that wants committed ones alone. */
+export interface AbortedTransaction {
+  readonly producerId: number
+  readonly firstOffset: number
+  /** Of the abort marker. */
+  readonly lastOffset: number
+  /** As of the marker: no transaction that is aborted later has records below it. */
+  readonly lastStableOffset: number
+}
+
+const VERSION = 0
+export const LAST_OFFSET_AT = 18
+export const TRANSACTION_ENTRY_BYTES = 34
+
+/** Throws CorruptLogError for an unknown version; `path` is for its message. */
+export function parseAbortedTransactions(bytes: Buffer, path: string): AbortedTransaction[] {
+  const entries: AbortedTransaction[] = []
+  for (let at = 0; at + TRANSACTION_ENTRY_BYTES <= bytes.length; at += TRANSACTION_ENTRY_BYTES) {
+    const version = bytes.readInt16BE(at)
+    if (version !== VERSION) throw new CorruptLogError(`Cannot read "${path}" at ${at}: its version is ${version}`)
+    entries.push({
+      producerId: readInt64(bytes, at + 2),
+      firstOffset: readInt64(bytes, at + 10),
+      lastOffset: readInt64(bytes, at + 18),
+      lastStableOffset: readInt64(bytes, at + 26),
+    })
+  }
+  return entries
+}
+
+/** How many entries are in memory at a time: 34 KB of the file. */
+export const BLOCK_ENTRIES = 1000
+
+/** Reads one open file in the thread pool, a block at a time: a segment may have millions of entries. */
+export class TransactionIndexReader {
+  readonly #file: Pick<DiskFile, 'path' | 'read'>
+  readonly count: number
+
+  /** The caller closes the file. */
+  constructor(file: Pick<DiskFile, 'path' | 'read' | 'size'>) {
+    this.#file = file
+    this.count = Math.floor(file.size() / TRANSACTION_ENTRY_BYTES)
+  }
+
+  /** Entries from this index on; none at the end. Rejects with DiskError, and with CorruptLogError for an unknown version. */
+  async read(index: number, entriesMax = BLOCK_ENTRIES): Promise<AbortedTransaction[]> {
+    const bytes = Buffer.alloc(Math.min(entriesMax, this.count - index) * TRANSACTION_ENTRY_BYTES)
+    const found = await this.#file.read(bytes, index * TRANSACTION_ENTRY_BYTES)
+    return parseAbortedTransactions(bytes.subarray(0, found), this.#file.path)
+  }
+
+  /** How many entries have their marker below `offset`. Rejects as `read`. */
+  async countBelow(offset: number): Promise<number> {
+    // Most readers are near the end, whose entries are in the last block.
+    let [low, high] = [Math.max(0, this.count - BLOCK_ENTRIES), this.count]
+    if (low > 0 && !(await this.#isBelow(low, offset))) [low, high] = [0, low]
+    while (high - low > BLOCK_ENTRIES) {
+      const middle = (low + high) >>> 1
+      if (await this.#isBelow(middle, offset)) low = middle + 1
+      else high = middle
+    }
+    const block = await this.read(low, high - low)
+    const below = block.findIndex(({ lastOffset }) => lastOffset >= offset)
+    return low + (below < 0 ? block.length : below)
+  }
+
+  async #isBelow(index: number, offset: number): Promise<boolean> {
+    const [entry] = await this.read(index, 1)
+    return entry !== undefined && entry.lastOffset < offset
+  }
+}
+
+/**
+ * Removes the entries whose marker lies at or beyond the end of a segment that may have been cut, durably. Without
+ * an aborted transaction there is no file. A file of an unknown version stays as it is. Rejects
+ * with DiskError.
+ */
+export async function cutTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
+  if (!logFiles.disk.exists(path)) return
+  const file = logFiles.open(path)
+  try {
+    const kept = await new TransactionIndexReader(file).countBelow(endOffset)
+    if (kept * TRANSACTION_ENTRY_BYTES === file.size()) return
+    file.truncate(kept * TRANSACTION_ENTRY_BYTES)
+    await logFiles.syncs.sync(file)
+  } catch (error) {
+    if (!(error instanceof CorruptLogError)) throw error
+  } finally {
+    file.close()
+  }
+}
+
+export function formatAbortedTransactions(entries: readonly AbortedTransaction[]): Buffer {
+  const bytes = Buffer.alloc(entries.length * TRANSACTION_ENTRY_BYTES)
+  for (const [index, entry] of entries.entries()) {
+    const at = index * TRANSACTION_ENTRY_BYTES
+    bytes.writeInt16BE(VERSION, at)
+    writeInt64(bytes, entry.producerId, at + 2)
+    writeInt64(bytes, entry.firstOffset, at + 10)
+    writeInt64(bytes, entry.lastOffset, at + 18)
+    writeInt64(bytes, entry.lastStableOffset, at + 26)
+  }
+  return bytes
+}

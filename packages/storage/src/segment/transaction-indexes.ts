@@ -1,0 +1,232 @@
+import { firstIndex } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+import { readInt64 } from '@ottla/protocol/records'
+import { fileNamesIn, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
+import type { LogFiles } from './log-files.ts'
+import {
+  type AbortedTransaction,
+  BLOCK_ENTRIES,
+  formatAbortedTransactions,
+  LAST_OFFSET_AT,
+  TRANSACTION_ENTRY_BYTES,
+  TransactionIndexReader,
+} from './transaction-index.ts'
+
+interface IndexedSegment {
+  readonly baseOffset: number
+  /** Of its file with this suffix. */
+  path(suffix: string): string
+}
+
+/** Offsets of records: from the first one on, and below `to`. */
+export interface ReadRange {
+  readonly from: number
+  readonly to: number
+}
+
+/** Entries in memory. */
+const RECENT_MAX = 500
+
+/**
+ * The transaction indexes of one log's segments: what is aborted in which segment. Only the newest entries are in memory, because a
+ * producer that aborts and tries again makes millions of them. A log without an aborted transaction has no such file.
+ */
+export class TransactionIndexes {
+  readonly #logFiles: LogFiles
+  /** All entries whose marker lies at `#recentFrom` or behind it, in the order of their markers. */
+  #recent: AbortedTransaction[] = []
+  #recentFrom = Number.POSITIVE_INFINITY
+  #additions = 0
+  /** The base offsets of the segments that have a file, ascending. Null until the directory is read. */
+  #bases: number[] | null = null
+
+  constructor(logFiles: LogFiles) {
+    this.#logFiles = logFiles
+  }
+
+  /**
+   * The aborted transactions that have records in the range, where no file is needed to tell; else null. `baseOffset` is that of the
+   * segment with the first record. Throws DiskError.
+   */
+  findAtOnce(baseOffset: number, range: ReadRange): AbortedTransaction[] | null {
+    // Most segments have no file, and a log may have thousands.
+    if ((this.#listed().at(-1) ?? -1) < baseOffset) return []
+    if (range.from < this.#recentFrom) return null
+    const found: AbortedTransaction[] = []
+    collect(this.#recent.slice(this.#indexIn(range.from)), range, found)
+    return found
+  }
+
+  /**
+   * As `findAtOnce`, from the files. `segmentAt` has the segment that begins at an offset; undefined if it is gone. What is found is
+   * wrong if the log is cut or compacted meanwhile. Rejects with DiskError and CorruptLogError.
+   */
+  async find(
+    baseOffset: number,
+    range: ReadRange,
+    segmentAt: (baseOffset: number) => IndexedSegment | undefined,
+  ): Promise<AbortedTransaction[]> {
+    const additions = this.#additions
+    const found: AbortedTransaction[] = []
+    const behind: AbortedTransaction[] = []
+    const bases = this.#listed()
+    for (let index = countBefore(bases, (base) => base < baseOffset); index < bases.length; index++) {
+      const segment = segmentAt(bases[index]!)
+      if (segment !== undefined && (await this.#findIn(segment, range, { found, behind }))) return found
+    }
+    // All that follows `from` has been read. The next reads of a consumer at the end need no file.
+    if (bases === this.#bases && additions === this.#additions && behind.length < RECENT_MAX) {
+      this.#recent = behind
+      this.#recentFrom = range.from
+    }
+    return found
+  }
+
+  /** True if no later segment can have a transaction of the range. `behind` gets the first entries that were read. */
+  async #findIn(
+    segment: IndexedSegment,
+    range: ReadRange,
+    { found, behind }: { readonly found: AbortedTransaction[]; readonly behind: AbortedTransaction[] },
+  ): Promise<boolean> {
+    const path = segment.path(TRANSACTION_INDEX_SUFFIX)
+    // Compaction removes a file that has lost all its entries.
+    if (!this.#logFiles.disk.exists(path)) return false
+    const file = this.#logFiles.open(path, { readOnly: true })
+    try {
+      const reader = new TransactionIndexReader(file)
+      for (let index = await reader.countBelow(range.from); index < reader.count; index += BLOCK_ENTRIES) {
+        const entries = await reader.read(index)
+        if (behind.length < RECENT_MAX) behind.push(...entries)
+        if (collect(entries, range, found)) return true
+      }
+      return false
+    } finally {
+      file.close()
+    }
+  }
+
+  /** Adds an entry to the active segment's file; the caller syncs the file and closes it. Throws DiskError. */
+  add(segment: IndexedSegment, aborted: AbortedTransaction): DiskFile {
+    const bases = this.#listed()
+    const file = this.#logFiles.open(segment.path(TRANSACTION_INDEX_SUFFIX), { create: true })
+    try {
+      const end = new TransactionIndexReader(file).count * TRANSACTION_ENTRY_BYTES
+      file.write(formatAbortedTransactions([aborted]), end)
+    } catch (error) {
+      file.close()
+      throw error
+    }
+    this.#remember(aborted)
+    if (bases.at(-1) !== segment.baseOffset) bases.push(segment.baseOffset)
+    return file
+  }
+
+  #remember(aborted: AbortedTransaction): void {
+    this.#additions++
+    this.#recentFrom = Math.min(this.#recentFrom, aborted.lastOffset)
+    this.#recent.push(aborted)
+    if (this.#recent.length <= 2 * RECENT_MAX) return
+    this.#recent = this.#recent.slice(-RECENT_MAX)
+    this.#recentFrom = this.#recent[0]!.lastOffset
+  }
+
+  /** This segment has taken the place of the others, which followed each other. Throws DiskError. */
+  replaced(others: readonly IndexedSegment[], segment: IndexedSegment): void {
+    // Its file may still have a name by which it would not be found.
+    const bases = this.#listed()
+    const first = countBefore(bases, (base) => base < others[0]!.baseOffset)
+    const end = countBefore(bases, (base) => base <= others.at(-1)!.baseOffset)
+    const isIndexed = this.#logFiles.disk.exists(segment.path(TRANSACTION_INDEX_SUFFIX))
+    bases.splice(first, end - first, ...(isIndexed ? [segment.baseOffset] : []))
+    this.#forgetRecent()
+  }
+
+  /** The files are other ones now. */
+  forget(): void {
+    this.#bases = null
+    this.#forgetRecent()
+  }
+
+  #forgetRecent(): void {
+    this.#additions++
+    this.#recent = []
+    this.#recentFrom = Number.POSITIVE_INFINITY
+  }
+
+  #indexIn(from: number): number {
+    return countBefore(this.#recent, ({ lastOffset }) => lastOffset < from)
+  }
+
+  #listed(): number[] {
+    const { disk, directory } = this.#logFiles
+    this.#bases ??= segmentOffsetsIn(fileNamesIn(disk, directory), TRANSACTION_INDEX_SUFFIX)
+    return this.#bases
+  }
+}
+
+/** Takes what has records in the range. True if no transaction that is aborted later has any. */
+export function collect(
+  entries: readonly AbortedTransaction[],
+  { to }: Pick<ReadRange, 'to'>,
+  found: AbortedTransaction[],
+): boolean {
+  for (const entry of entries) {
+    if (entry.firstOffset < to) found.push(entry)
+    if (entry.lastStableOffset >= to) return true
+  }
+  return false
+}
+
+/** How many of the sorted items come first for which `isBefore` is true. */
+function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
+  return firstIndex((index) => !isBefore(items[index]!), { to: items.length })
+}
+
+/**
+ * Makes the file of a segment whose batches were read from `from` on name the transactions that these batches abort. The entries of
+ * earlier batches of the segment stay: they were durable before. Returns the file, for the caller to sync and close; null if the
+ * segment needs none. Rejects with DiskError.
+ *
+ * The entries are written again even where the file has them: a process that was killed, or whose sync failed, may have left
+ * them in the memory of the kernel only.
+ */
+export async function restoreTransactionIndex(
+  logFiles: LogFiles,
+  path: string,
+  read: { readonly baseOffset: number; readonly from: number; readonly aborted: readonly AbortedTransaction[] },
+): Promise<DiskFile | null> {
+  const { aborted } = read
+  const exists = logFiles.disk.exists(path)
+  if (!exists && aborted.length === 0) return null
+  const file = logFiles.open(path, { create: true })
+  try {
+    const kept = await bytesBefore(file, read)
+    // In this order the entries need no space that the file does not have: the disk may be full.
+    const entries = formatAbortedTransactions(aborted)
+    if (entries.length > 0) file.write(entries, kept)
+    file.truncate(kept + entries.length)
+    return file
+  } catch (error) {
+    file.close()
+    throw error
+  }
+}
+
+/** The size of the entries whose marker lies before `from`. A crash may leave zeros behind them, which are no entries. */
+async function bytesBefore(
+  file: DiskFile,
+  { baseOffset, from }: { readonly baseOffset: number; readonly from: number },
+): Promise<number> {
+  const block = Buffer.alloc(BLOCK_ENTRIES * TRANSACTION_ENTRY_BYTES)
+  // No transaction ends at offset 0.
+  let nextOffset = Math.max(baseOffset, 1)
+  for (let start = 0; ; start += block.length) {
+    const bytes = await file.read(block, start)
+    for (let at = 0; at + TRANSACTION_ENTRY_BYTES <= bytes; at += TRANSACTION_ENTRY_BYTES) {
+      const lastOffset = readInt64(block, at + LAST_OFFSET_AT)
+      if (lastOffset < nextOffset || lastOffset >= from) return start + at
+      nextOffset = lastOffset + 1
+    }
+    if (bytes < block.length) return start + bytes - (bytes % TRANSACTION_ENTRY_BYTES)
+  }
+}

@@ -1,0 +1,199 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ReadLease } from '../log.ts'
+import { LogFixture } from '../testing/log-fixture.ts'
+import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, TailBudget, TailChunk } from './tail-budget.ts'
+
+const OTHER = '/data/t-1'
+
+test('a log without appends holds no memory, and one with few holds one small chunk', async () => {
+  const fixture = new LogFixture()
+  const log = await fixture.open()
+  assert.equal(fixture.tail.liveBytes, 0)
+  fixture.append(log)
+  assert.equal(fixture.tail.liveBytes, CHUNK_BYTES_MIN)
+})
+
+test('the tail that was used least recently gives way, and its records come from the file', async () => {
+  const fixture = new LogFixture({ tailBytesMax: 2 * CHUNK_BYTES_MIN })
+  const [idle, busy] = [await fixture.open(), await fixture.open({ directory: OTHER })]
+  fixture.append(idle)
+  await fixture.finished(idle.whenSynced())
+  for (let i = 0; i < 100; i++) {
+    fixture.append(busy, { valueBytes: 2000 })
+    await fixture.finished(busy.whenWritten())
+    assert.ok(fixture.tail.liveBytes + fixture.tail.pooledBytes <= 2 * CHUNK_BYTES_MIN * 2, 'one chunk may be larger')
+  }
+  const lease = idle.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true })
+  assert.ok(lease instanceof Promise)
+  assert.ok((await lease).bytes > 0)
+})
+
+test('what is read or not written yet stays in memory however full it is', async () => {
+  const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
+  const log = await fixture.open()
+  fixture.append(log, { valueBytes: 10_000 })
+  await fixture.finished(log.whenSynced())
+  const lease = log.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true }) as ReadLease
+  const held = Buffer.from(lease.parts[0]!)
+  for (let i = 0; i < 5; i++) fixture.append(log, { valueBytes: 10_000 })
+  assert.deepEqual(lease.parts[0], held)
+  log.verify()
+  lease.release()
+  await fixture.finished(log.whenSynced())
+  fixture.append(log, { valueBytes: 60_000 })
+  log.verify()
+  assert.ok(log.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true }) instanceof Promise)
+})
+
+test('a reader that stops in the middle of its reply holds this reply and nothing behind it', async () => {
+  const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
+  const log = await fixture.open()
+  const stopped = { offset: 0, maxOffset: 1, maxBytes: 1, minOneBatch: true }
+  fixture.append(log, { valueBytes: 300_000 })
+  const lease = log.read(stopped) as ReadLease
+  const held = Buffer.from(lease.parts[0]!)
+  for (let i = 0; i < 30; i++) {
+    fixture.append(log, { valueBytes: 300_000 })
+    await fixture.finished(log.whenWritten())
+  }
+  assert.ok(fixture.tail.liveBytes <= 8 * CHUNK_BYTES_MAX, `${fixture.tail.liveBytes} bytes are held`)
+  assert.deepEqual(lease.parts[0], held)
+  lease.release()
+  assert.equal(fixture.tail.lentBytes, 0)
+  log.verify()
+})
+
+test('readers that stop hold at most half of the memory, however many they are and however small their replies', async () => {
+  const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
+  const log = await fixture.open()
+  const leases: { lease: ReadLease; held: Buffer }[] = []
+  for (let i = 0; i < 20; i++) {
+    const offset = fixture.append(log, { valueBytes: 10 })
+    const reading = log.read({ offset, maxOffset: offset + 1, maxBytes: 1, minOneBatch: true })
+    const lease = await fixture.finished(Promise.resolve(reading))
+    leases.push({ lease, held: Buffer.from(lease.parts[0]!) })
+    for (let j = 0; j < 4; j++) fixture.append(log, { valueBytes: 300_000 })
+    await fixture.finished(log.whenWritten())
+  }
+  assert.ok(fixture.tail.lentBytes < 5 * CHUNK_BYTES_MAX, `readers hold ${fixture.tail.lentBytes} bytes`)
+  assert.ok(fixture.tail.liveBytes <= 8 * CHUNK_BYTES_MAX, `${fixture.tail.liveBytes} bytes are held`)
+  for (const { lease, held } of leases) {
+    assert.deepEqual(lease.parts[0], held)
+    lease.release()
+  }
+  assert.equal(fixture.tail.lentBytes, 0)
+})
+
+test('no more sealed segments stay open than the limit says', async () => {
+  const fixture = new LogFixture({ settings: { segmentBytes: 200 }, tailBytesMax: CHUNK_BYTES_MIN })
+  const log = await fixture.open()
+  for (let i = 0; i < 400; i++) fixture.append(log)
+  await fixture.finished(log.whenSynced())
+  const again = await fixture.finished(fixture.open({ recoveryPoint: 400 }))
+  for (let offset = 0; offset < 390; offset += 7) {
+    const lease = await again.read({ offset, maxOffset: 400, maxBytes: 100, minOneBatch: true })
+    lease.release()
+    assert.ok(fixture.openSegments.fileCount <= 2)
+  }
+})
+
+test('the memory of a log that is gone serves the next logs, and most of it is freed if none needs it', () => {
+  const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
+  const takeAll = () => Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
+  const first = takeAll()
+  for (const chunk of first) budget.give(chunk)
+  const second = takeAll()
+  assert.ok(second.every((chunk) => first.includes(chunk)))
+  for (const chunk of second) budget.give(chunk)
+  budget.giveBackIdle()
+  assert.equal(budget.pooledBytes, 16 * CHUNK_BYTES_MAX, 'it was used since the last call')
+  budget.giveBackIdle()
+  assert.equal(budget.pooledBytes, 2 * CHUNK_BYTES_MAX)
+})
+
+test('free memory that no log has needed for a while is freed, also if others use some of it all the time', () => {
+  const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
+  const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
+  for (const chunk of chunks) budget.give(chunk)
+  for (let tick = 0; tick < 3; tick++) {
+    const used = [1, 2, 3].map(() => budget.take(CHUNK_BYTES_MAX))
+    for (const chunk of used) budget.give(chunk)
+    budget.giveBackIdle()
+  }
+  assert.equal(budget.pooledBytes, 3 * CHUNK_BYTES_MAX)
+})
+
+test('a small chunk takes the place of one free chunk, not of all', () => {
+  const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
+  const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
+  for (const chunk of chunks) budget.give(chunk)
+  budget.take(CHUNK_BYTES_MIN)
+  assert.equal(budget.pooledBytes, 15 * CHUNK_BYTES_MAX)
+})
+
+test('making room asks only tails that hold something, however many have given all they had', async () => {
+  const budget = new TailBudget(4 * CHUNK_BYTES_MIN)
+  let asked = 0
+  for (let i = 0; i < 1000; i++) {
+    const tail = oneChunkTail(budget, () => asked++)
+    budget.touch(tail)
+    budget.take(CHUNK_BYTES_MIN)
+  }
+  assert.ok(asked <= 1000, `${asked} tails were asked for 1,000 chunks`)
+  assert.ok(budget.liveBytes <= 4 * CHUNK_BYTES_MIN)
+})
+
+test('tails that can give nothing now are not all asked for each chunk', async () => {
+  const budget = new TailBudget(CHUNK_BYTES_MIN)
+  let asked = 0
+  for (let i = 0; i < 1000; i++) budget.touch(refusingTail(() => asked++))
+  for (let i = 0; i < 10; i++) budget.take(CHUNK_BYTES_MIN)
+  assert.ok(asked <= 1000, `${asked} tails were asked for 10 chunks`)
+})
+
+test('a log that gave up its only chunk for its own next one gives that up too when others need it', async () => {
+  const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
+  const [first, second] = [await fixture.open(), await fixture.open({ directory: OTHER })]
+  for (let i = 0; i < 2; i++) {
+    fixture.append(first, { valueBytes: 3000 })
+    await fixture.finished(first.whenWritten())
+  }
+  fixture.append(second, { valueBytes: 3000 })
+  await fixture.finished(second.whenWritten())
+  assert.ok(fixture.tail.liveBytes <= CHUNK_BYTES_MIN, `${fixture.tail.liveBytes} bytes are held`)
+})
+
+function oneChunkTail(budget: TailBudget, onAsked: () => void): BudgetedTail {
+  const tail: BudgetedTail = {
+    older: null,
+    newer: null,
+    recent: false,
+    evictOldest: () => {
+      onAsked()
+      budget.remove(tail)
+      budget.give(new TailChunk(CHUNK_BYTES_MIN))
+      return true
+    },
+  }
+  return tail
+}
+
+function refusingTail(onAsked: () => void): BudgetedTail {
+  const evictOldest = () => {
+    onAsked()
+    return false
+  }
+  return { older: null, newer: null, recent: false, evictOldest }
+}
+
+test('the memory of chunks that the budget does not keep is free at once', () => {
+  const budget = new TailBudget(4 * CHUNK_BYTES_MAX)
+  const [large, idle] = [budget.take(2 * CHUNK_BYTES_MAX), budget.take(CHUNK_BYTES_MAX)]
+  budget.give(large)
+  budget.give(idle)
+  assert.deepEqual([large.buffer.length, idle.buffer.length], [0, CHUNK_BYTES_MAX])
+  budget.giveBackIdle()
+  budget.giveBackIdle()
+  assert.equal(idle.buffer.length, 0)
+})

@@ -1,0 +1,223 @@
+/**
+ * Owns the newest batches of one log in memory, whether they are written to the file or not. Reads of consumers and
+ * followers that keep up are served from here, without copying.
+ *
+ * The chunks hold one unbroken run of batches, up to the end of the log. What compaction has replaced in the files is
+ * not served any more: `startOffset` says from where on reads come here. A tail without chunks costs nothing but
+ * itself; the first is small and each one is twice its predecessor.
+ */
+import { assert } from '@ottla/base'
+import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
+import { EMPTY_LEASE, type ReadLease, type ReadRequest } from '../read-lease.ts'
+import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, type TailBudget, type TailChunk } from './tail-budget.ts'
+
+export class Tail implements BudgetedTail {
+  older: BudgetedTail | null = null
+  newer: BudgetedTail | null = null
+  recent = false
+  readonly #budget: TailBudget
+  #chunks: TailChunk[] = []
+  #nextChunkBytes = CHUNK_BYTES_MIN
+  /**
+   * Below this offset the files have compacted segments instead. The first chunk may have batches on both sides of it.
+   */
+  #compactedBelow = 0
+
+  constructor(budget: TailBudget) {
+    this.#budget = budget
+  }
+
+  /** The first offset that is served from memory; Infinity if there is none. */
+  get startOffset(): number {
+    const first = this.#chunks[0]
+    if (first === undefined || first.batchCount === 0) return Number.POSITIVE_INFINITY
+    return Math.max(first.baseOffsets[0]!, this.#compactedBelow)
+  }
+
+  /** The chunk to put a batch of `bytes` into, at its `usedBytes`; the caller publishes it there. */
+  chunkFor(bytes: number): TailChunk {
+    this.recent = true
+    const last = this.#chunks.at(-1)
+    if (last !== undefined && last.buffer.length - last.usedBytes >= bytes) return last
+    this.#budget.touch(this)
+    const chunk = this.#budget.take(Math.max(bytes, this.#nextChunkBytes))
+    // `take` may have taken the last chunk of this tail, and so removed it from the budget.
+    this.#budget.touch(this)
+    this.#nextChunkBytes = Math.min(this.#nextChunkBytes * 2, CHUNK_BYTES_MAX)
+    this.#chunks.push(chunk)
+    return chunk
+  }
+
+  /**
+   * Whole batches from the one that contains `request.offset`, which must not be before `startOffset`. Null if readers hold too much
+   * of this memory already.
+   */
+  read(request: ReadRequest): ReadLease | null {
+    const { offset, maxOffset, maxBytes } = request
+    assert(offset >= this.startOffset, 'The tail holds the offset')
+    this.recent = true
+    this.#budget.touch(this)
+    let index = this.#chunkOf(offset)
+    let batch = batchHolding(this.#chunks[index]!, offset)
+    if (batch === this.#chunks[index]!.batchCount) {
+      index++
+      batch = 0
+    }
+    const lease = new TailLease(this.#budget)
+    let bytesLeft = maxBytes
+    for (; index < this.#chunks.length; index++, batch = 0) {
+      const chunk = this.#chunks[index]!
+      const from = chunk.positions[batch]!
+      let end = endOfBatches(chunk, { from: batch, maxOffset, maxBytes: bytesLeft })
+      if (end === from && lease.bytes === 0 && request.minOneBatch && chunk.baseOffsets[batch]! < maxOffset) {
+        end = chunk.endOf(batch)
+      }
+      if (end > from) {
+        if (!this.#budget.lend(chunk)) return lease.bytes === 0 ? null : lease
+        lease.add(chunk, from, end)
+      }
+      bytesLeft -= end - from
+      if (end < chunk.usedBytes) break
+    }
+    return lease.bytes === 0 ? EMPTY_LEASE : lease
+  }
+
+  /** Copies the last `bytes` of the log, without a lease. Returns false if the tail no longer has all of them. */
+  copyNewest(bytes: number, { into, at }: { readonly into: Buffer; readonly at: number }): boolean {
+    let left = bytes
+    for (let index = this.#chunks.length - 1; index >= 0 && left > 0; index--) {
+      const { buffer, usedBytes } = this.#chunks[index]!
+      const count = Math.min(left, usedBytes)
+      left -= count
+      buffer.copy(into, at + left, usedBytes - count, usedBytes)
+    }
+    return left === 0
+  }
+
+  evictOldest(): boolean {
+    const first = this.#chunks[0]
+    if (first === undefined || first.writtenBytes < first.usedBytes) return false
+    // This log is appending its first batch to the chunk right now.
+    if (first.batchCount === 0) return false
+    this.#chunks.shift()
+    this.#budget.retire(first)
+    if (this.#chunks.length === 0) {
+      this.#nextChunkBytes = CHUNK_BYTES_MIN
+      this.#budget.remove(this)
+    }
+    return true
+  }
+
+  /**
+   * Compaction has replaced the segments below `offset`. Reads below it now go to the files. Leases of readers stay
+   * valid.
+   */
+  compactedBelow(offset: number): void {
+    const kept = this.#chunks.findIndex((chunk) => chunk.baseOffsets[chunk.batchCount - 1]! >= offset)
+    if (kept < 0) {
+      this.clear()
+      return
+    }
+    for (const chunk of this.#chunks.splice(0, kept)) this.#budget.retire(chunk)
+    this.#compactedBelow = Math.max(this.#compactedBelow, offset)
+  }
+
+  /** Frees all chunks. Leases of readers stay valid until they are released. */
+  clear(): void {
+    for (const chunk of this.#chunks) this.#budget.retire(chunk)
+    this.#chunks = []
+    this.#nextChunkBytes = CHUNK_BYTES_MIN
+    this.#compactedBelow = 0
+    this.#budget.remove(this)
+  }
+
+  /** Checks that the chunks hold consecutive batches up to `logEndOffset`. */
+  verify(logEndOffset: number): void {
+    let lastOffset = -1
+    for (const chunk of this.#chunks) {
+      assert(chunk.writtenBytes <= chunk.usedBytes, 'Only published bytes are written')
+      for (let batch = 0; batch < chunk.batchCount; batch++) {
+        const at = chunk.positions[batch]!
+        assert(chunk.buffer.readInt32BE(at + 8) + 12 === chunk.endOf(batch) - at, 'Batches are back to back')
+        assert(chunk.baseOffsets[batch]! > lastOffset, 'Offsets in the tail increase')
+        lastOffset = batchLastOffset(chunk.buffer, at)
+      }
+    }
+    assert(lastOffset === -1 || lastOffset + 1 === logEndOffset, 'The tail ends where the log ends')
+  }
+
+  /** The last chunk that starts at or before the offset. */
+  #chunkOf(offset: number): number {
+    let index = this.#chunks.length - 1
+    while (this.#chunks[index]!.baseOffsets[0]! > offset) index--
+    return index
+  }
+}
+
+class TailLease implements ReadLease {
+  readonly parts: Buffer[] = []
+  bytes = 0
+  epochMax = -1
+  readonly isCounted = false
+  readonly #budget: TailBudget
+  readonly #chunks: TailChunk[] = []
+  #released = false
+
+  constructor(budget: TailBudget) {
+    this.#budget = budget
+  }
+
+  add(chunk: TailChunk, from: number, to: number): void {
+    this.parts.push(chunk.buffer.subarray(from, to))
+    this.bytes += to - from
+    this.epochMax = batchLeaderEpoch(chunk.buffer, chunk.positions[chunk.batchCount - 1]!)
+    this.#chunks.push(chunk)
+  }
+
+  release(): void {
+    assert(!this.#released, 'A lease is released once')
+    this.#released = true
+    for (const chunk of this.#chunks) this.#budget.takeBack(chunk)
+  }
+}
+
+/**
+ * The index of the batch that contains the offset, or of the first batch after it. `batchCount` if all end before it.
+ */
+function batchHolding(chunk: TailChunk, offset: number): number {
+  const batch = countBelow(chunk, offset + 1) - 1
+  assert(batch >= 0, 'The chunk starts at or before the offset')
+  // There is a gap between two batches only if compaction at the leader has left one.
+  return batchLastOffset(chunk.buffer, chunk.positions[batch]!) < offset ? batch + 1 : batch
+}
+
+/** The end of the last batch, from batch `from` on, that starts before `maxOffset` and ends within `maxBytes`. */
+function endOfBatches(chunk: TailChunk, limit: { from: number; maxOffset: number; maxBytes: number }): number {
+  const start = chunk.positions[limit.from]!
+  const last = countBelow(chunk, limit.maxOffset) - 1
+  if (last < limit.from) return start
+  const endMax = start + limit.maxBytes
+  if (chunk.endOf(last) <= endMax) return chunk.endOf(last)
+  // The result is the start of the last batch that starts at or before the limit, because that batch ends beyond it.
+  let low = limit.from
+  let high = last
+  while (low < high) {
+    const middle = (low + high + 1) >>> 1
+    if (chunk.positions[middle]! <= endMax) low = middle
+    else high = middle - 1
+  }
+  return chunk.positions[low]!
+}
+
+/** How many batches of the chunk start before the offset. */
+function countBelow(chunk: TailChunk, offset: number): number {
+  let low = 0
+  let high = chunk.batchCount
+  if (high > 0 && chunk.baseOffsets[high - 1]! < offset) return high
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (chunk.baseOffsets[middle]! < offset) low = middle + 1
+    else high = middle
+  }
+  return low
+}

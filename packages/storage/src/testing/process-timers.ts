@@ -1,0 +1,91 @@
+/**
+ * Timers and clocks as one process sees them. After the end of the process no callback is called any
+ * more. While the process is stopped (SIGSTOP) callbacks wait, and all that are due run when it continues. The wall
+ * clock is that of the machine, which may be wrong and may jump.
+ */
+import { type Clock, sleepWith, type Timer, type Timers } from '@ottla/base/time'
+
+type State = 'running' | 'stopped' | 'over'
+
+export class ProcessTimers implements Timers, Clock {
+  readonly #time: Timers & Clock
+  readonly #wallOffsetMs: () => number
+  #state: State = 'running'
+  #late: (() => void)[] = []
+  readonly #turnMs: number
+  /** Callbacks for the end of the current turn, if turns take time. */
+  #turn: (() => void)[] = []
+
+  /** `turnMs`: how long a turn of the event loop takes. Default: 0. */
+  constructor(time: Timers & Clock, options: { wallOffsetMs?: () => number; turnMs?: number } = {}) {
+    this.#time = time
+    this.#turnMs = options.turnMs ?? 0
+    this.#wallOffsetMs = options.wallOffsetMs ?? (() => 0)
+  }
+
+  end(): void {
+    this.#state = 'over'
+    this.#late = []
+  }
+
+  stop(): void {
+    if (this.#state === 'running') this.#state = 'stopped'
+  }
+
+  goOn(): void {
+    if (this.#state !== 'stopped') return
+    this.#state = 'running'
+    const late = this.#late
+    this.#late = []
+    for (const callback of late) this.#time.endOfTurn(this.#whileRunning(callback))
+  }
+
+  wallMs(): number {
+    return this.#time.wallMs() + this.#wallOffsetMs()
+  }
+
+  monotonicMs(): number {
+    return this.#time.monotonicMs()
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    let isCancelled = false
+    const timer = this.#time.after(
+      delayMs,
+      this.#whileRunning(() => {
+        if (!isCancelled) callback()
+      }),
+    )
+    return {
+      cancel: () => {
+        isCancelled = true
+        timer.cancel()
+      },
+    }
+  }
+
+  endOfTurn(callback: () => void): void {
+    if (this.#turnMs === 0) return this.#time.endOfTurn(this.#whileRunning(callback))
+    this.#turn.push(this.#whileRunning(callback))
+    if (this.#turn.length === 1) this.#time.after(this.#turnMs, () => this.#endTurn())
+  }
+
+  #endTurn(): void {
+    for (const callback of this.#turn.splice(0)) callback()
+  }
+
+  soon(callback: () => void): void {
+    this.#time.soon(this.#whileRunning(callback))
+  }
+
+  sleep(delayMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    return sleepWith((wake) => this.after(delayMs, wake), signal)
+  }
+
+  #whileRunning(callback: () => void): () => void {
+    return () => {
+      if (this.#state === 'running') callback()
+      else if (this.#state === 'stopped') this.#late.push(callback)
+    }
+  }
+}

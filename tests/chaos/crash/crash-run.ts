@@ -1,0 +1,204 @@
+/**
+ * A crash run: idempotent producers load a broker, and SIGKILL ends it at random moments, sometimes again during its
+ * start. After each start, every acknowledged record must be there.
+ *
+ * The random moments come from a seed. The speed of the machine does not, so two runs with one seed are not identical.
+ */
+import assert from 'node:assert/strict'
+import { readdirSync } from 'node:fs'
+import { type Random, seededRandom } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
+import { BrokerProcess, type BrokerProcessOptions } from '../../support/broker-process.ts'
+import { connect, createTopic } from '../../support/cluster.ts'
+import { ConfluentProducer } from './confluent-producer.ts'
+import { Lane } from './lanes.ts'
+import { Power } from './power.ts'
+import type { CrashProducer } from './producer.ts'
+import { RawProducer } from './raw-producer.ts'
+
+export const PARTITIONS_DEFAULT = 2
+/** Small segments, so that some kills happen while a new segment is created. */
+const TOPIC_CONFIGS = { 'segment.bytes': '1048576', 'index.interval.bytes': '512' }
+export const UP_MS_MAX_DEFAULT = 150
+/** One of this many starts is killed at a random moment. */
+const STARTS_PER_CUT = 4
+const START_MS_MAX = 200
+const JOURNAL_PREFIX = '.ottla_journal_'
+
+export interface CrashRunOptions {
+  readonly dataDir: string
+  readonly kills: number
+  readonly seed: string
+  readonly producers: readonly ('raw' | 'confluent')[]
+  /** Of each producer. Default: `PARTITIONS_DEFAULT`. */
+  readonly partitions?: number
+  /** How long a broker runs at most, once it is ready. Default: `UP_MS_MAX_DEFAULT`. */
+  readonly upMsMax?: number
+  /** Settings of the broker: `name=value`. */
+  readonly settings?: readonly string[]
+  /** Each kill also loses what was not synced. */
+  readonly losesPower?: boolean
+  /** Called after the check that follows each kill. */
+  readonly report?: (state: CrashSummary) => void
+}
+
+export interface CrashSummary {
+  readonly kills: number
+  /** The number of kills before the broker was ready. */
+  readonly killsWhileStarting: number
+  /** The number of kills that left a journal, and of those that left a later file of it than the first. */
+  readonly killsWithJournal: number
+  readonly killsAfterTurn: number
+  /** What the kills have taken from segments and journal. */
+  readonly bytesLost: number
+  /** Records acknowledged with acks=all, by producer. */
+  readonly acknowledged: { readonly [producer: string]: number }
+}
+
+/** Rejects with AssertionError when a promise does not hold. */
+export async function crashRun(options: CrashRunOptions): Promise<CrashSummary> {
+  await using run = await CrashRun.start(options)
+  while (run.summary.kills < options.kills) {
+    await run.killOnce()
+    options.report?.(run.summary)
+  }
+  await run.finish()
+  return run.summary
+}
+
+class CrashRun implements AsyncDisposable {
+  readonly #launch: Omit<BrokerProcessOptions, 'listen'>
+  readonly #power: Power | null
+  readonly #listen: string
+  readonly #killsMax: number
+  readonly #upMsMax: number
+  readonly #random: Random
+  readonly #producers: readonly CrashProducer[]
+  readonly #stack: DisposableStack
+  #broker: BrokerProcess
+  #kills = 0
+  #killsWhileStarting = 0
+  #killsWithJournal = 0
+  #killsAfterTurn = 0
+  #bytesLost = 0
+
+  static async start(options: CrashRunOptions): Promise<CrashRun> {
+    const { dataDir, kills, seed, producers, settings = [], losesPower = false } = options
+    const power = losesPower ? await Power.on(dataDir) : null
+    const args = settings.flatMap((setting) => ['--set', setting])
+    const launch = { dataDir, args, ...(power && { wrapper: power.wrapper }) }
+    const broker = await BrokerProcess.start(launch)
+    const random = seededRandom(`${seed}, moments`)
+    const stack = new DisposableStack()
+    const { partitions = PARTITIONS_DEFAULT, upMsMax = UP_MS_MAX_DEFAULT } = options
+    const running = await startProducers(producers, {
+      broker,
+      partitions,
+      random: seededRandom(`${seed}, sizes`),
+      stack,
+    })
+    return new CrashRun({ launch, power, killsMax: kills, upMsMax, random, producers: running, stack, broker })
+  }
+
+  private constructor(parts: {
+    launch: Omit<BrokerProcessOptions, 'listen'>
+    power: Power | null
+    killsMax: number
+    upMsMax: number
+    random: Random
+    producers: readonly CrashProducer[]
+    stack: DisposableStack
+    broker: BrokerProcess
+  }) {
+    this.#launch = parts.launch
+    this.#power = parts.power
+    this.#killsMax = parts.killsMax
+    this.#upMsMax = parts.upMsMax
+    this.#random = parts.random
+    this.#producers = parts.producers
+    this.#stack = parts.stack
+    this.#broker = parts.broker
+    this.#listen = parts.broker.bootstrap
+  }
+
+  get summary(): CrashSummary {
+    const totals = this.#producers.map(({ name, lanes }) => {
+      return [name, lanes.reduce((sum, lane) => sum + lane.acknowledged, 0)] as const
+    })
+    const acknowledged = Object.fromEntries(totals)
+    return {
+      kills: this.#kills,
+      killsWhileStarting: this.#killsWhileStarting,
+      killsWithJournal: this.#killsWithJournal,
+      killsAfterTurn: this.#killsAfterTurn,
+      bytesLost: this.#bytesLost,
+      acknowledged,
+    }
+  }
+
+  /** Lets the broker work for a moment, kills it, starts it again, and checks its records. */
+  async killOnce(): Promise<void> {
+    await systemTimers.sleep(this.#random.below(this.#upMsMax))
+    assert(this.#broker.isRunning, `The broker has ended by itself:\n${this.#broker.logLines.join('\n')}`)
+    await this.#kill(this.#broker)
+    while (this.#kills < this.#killsMax && this.#random.below(STARTS_PER_CUT) === 0) await this.#cutStart()
+    this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
+    // Under load the check would take longer than the broker is meant to run.
+    await this.#eachLane((lane, connection) => lane.check(connection))
+    for (const producer of this.#producers) producer.brokerIsBack()
+  }
+
+  /**
+   * Waits until every record is acknowledged, stops the broker in order, and reads all records again after its start.
+   */
+  async finish(): Promise<void> {
+    await Promise.all(this.#producers.map((producer) => producer.finish()))
+    assert.deepEqual(await this.#broker.stop(), { exitCode: 0, signal: null })
+    this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
+    await this.#eachLane((lane, connection) => lane.checkAll(connection))
+  }
+
+  async #cutStart(): Promise<void> {
+    const broker = BrokerProcess.launch({ ...this.#launch, listen: this.#listen })
+    await systemTimers.sleep(this.#random.below(START_MS_MAX))
+    if (broker.output === '') this.#killsWhileStarting++
+    await this.#kill(broker)
+  }
+
+  async #kill(broker: BrokerProcess): Promise<void> {
+    await broker.kill()
+    this.#kills++
+    const journal = readdirSync(this.#launch.dataDir).filter((name) => name.startsWith(JOURNAL_PREFIX))
+    if (journal.length > 0) this.#killsWithJournal++
+    if (journal.some((name) => !name.startsWith(`${JOURNAL_PREFIX}1_`))) this.#killsAfterTurn++
+    this.#bytesLost += this.#power?.fail() ?? 0
+  }
+
+  async #eachLane(look: (lane: Lane, connection: Awaited<ReturnType<typeof connect>>) => Promise<void>): Promise<void> {
+    await using connection = await connect(this.#broker)
+    for (const { lanes } of this.#producers) for (const lane of lanes) await look(lane, connection)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stack[Symbol.dispose]()
+    await this.#broker[Symbol.asyncDispose]()
+  }
+}
+
+async function startProducers(
+  names: CrashRunOptions['producers'],
+  {
+    broker,
+    partitions,
+    random,
+    stack,
+  }: { broker: BrokerProcess; partitions: number; random: Random; stack: DisposableStack },
+): Promise<CrashProducer[]> {
+  await using admin = await connect(broker)
+  for (const name of names) await createTopic(admin, { name, partitions, configs: TOPIC_CONFIGS })
+  return names.map((name) => {
+    const lanes = Array.from({ length: partitions }, (_, partition) => new Lane(name, partition))
+    if (name === 'raw') return new RawProducer({ address: broker, lanes, random })
+    return stack.use(new ConfluentProducer({ bootstrap: broker.bootstrap, lanes }))
+  })
+}

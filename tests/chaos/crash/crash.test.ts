@@ -1,0 +1,31 @@
+/** A broker is killed a few times under load. `scripts/crash` kills it hundreds of times. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { needs } from '../../support/debian.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { crashRun } from './crash-run.ts'
+
+const KILLS = 5
+
+const directory = new TempDirectory('crash')
+after(() => directory[Symbol.dispose]())
+
+test('acknowledged records survive kill -9, each once and without gaps', async (context) => {
+  const options = { dataDir: directory.of('raw'), kills: KILLS, seed: 'crash.test' }
+  const summary = await crashRun({ ...options, producers: ['raw'] })
+  context.diagnostic(JSON.stringify(summary))
+  assert.equal(summary.kills, KILLS)
+  for (const count of Object.values(summary.acknowledged)) assert(count > 0)
+})
+
+test(
+  'records acknowledged to librdkafka survive kill -9, each once and without gaps',
+  await needs('python3-confluent-kafka'),
+  async (context) => {
+    const options = { dataDir: directory.of('confluent'), kills: KILLS, seed: 'crash.test' }
+    const summary = await crashRun({ ...options, producers: ['confluent'] })
+    context.diagnostic(JSON.stringify(summary))
+    assert.equal(summary.kills, KILLS)
+    for (const count of Object.values(summary.acknowledged)) assert(count > 0)
+  },
+)

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import type { BrokerConnection } from '@ottla/client/connection'
+import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { Lane, recordText } from './lanes.ts'
+
+let broker: Broker
+let connection: BrokerConnection
+
+before(async () => {
+  broker = await Broker.start({ storage: 'memory', port: 0 })
+  connection = await connect({ host: '127.0.0.1', port: broker.port })
+})
+
+after(async () => {
+  await connection[Symbol.asyncDispose]()
+  await broker[Symbol.asyncDispose]()
+})
+
+async function laneHolding(topic: string, numbers: readonly number[]): Promise<Lane> {
+  await createTopic(connection, { name: topic })
+  await produce(connection, { topic }, batchOf(numbers.map((number) => recordText(number, 10))))
+  return new Lane(topic, 0)
+}
+
+test('a lane with each record once passes, also when it is checked in parts', async () => {
+  const lane = await laneHolding('whole', [0, 1, 2])
+  lane.acknowledge({ first: 0, count: 3, offset: 0 })
+  await lane.check(connection)
+  await produce(connection, { topic: 'whole' }, batchOf([recordText(3, 0)]))
+  await lane.check(connection)
+  await lane.checkAll(connection)
+})
+
+test('a missing acknowledged record is found', async () => {
+  const lane = await laneHolding('short', [0, 1])
+  lane.acknowledge({ first: 0, count: 3, offset: 0 })
+  await assert.rejects(lane.check(connection), /3 records were acknowledged and 2 are there/)
+})
+
+test('a repeated record, a gap and a moved record are found', async () => {
+  for (const [topic, numbers] of [
+    ['twice', [0, 1, 1]],
+    ['hole', [0, 2]],
+    ['swapped', [1, 0]],
+  ] as const) {
+    const lane = await laneHolding(topic, numbers)
+    await assert.rejects(lane.check(connection), /the record at/)
+  }
+})
+
+test('an acknowledgement with a wrong offset is found', () => {
+  const lane = new Lane('somewhere', 0)
+  assert.throws(() => lane.acknowledge({ first: 5, count: 1, offset: 4 }), /record 5 is acknowledged at its own offset/)
+})

@@ -1,0 +1,248 @@
+/** The metadata store while an operator switches the accounts of a real etcd on and off, and changes them. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { type MetadataStore, StoreBroken, StoreUnavailable } from '@ottla/metadata'
+import { EtcdStore } from '@ottla/metadata/etcd'
+import {
+  COMPACT,
+  type EtcdChannel,
+  EtcdError,
+  GRPC_CODE,
+  type Method,
+  RANGE,
+  STATUS,
+  WATCH,
+} from '@ottla/metadata/testing/internals.ts'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { Operator } from './accounts.ts'
+import {
+  committed,
+  committedInTheEnd,
+  openChannel,
+  openStore,
+  put,
+  type StoreOptions,
+  storeOptions,
+  valuesUntil,
+} from './store-of.ts'
+import { TcpProxy } from './tcp-proxy.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 60_000 }
+const TIMEOUT = { timeoutMs: 5_000 }
+const PREFIX = '/test'
+
+test('an account that may read and write the keys below the prefix, and nothing else, suffices', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using operator = await Operator.of(etcd)
+  const account = await operator.addUserOf(PREFIX)
+  await operator.enable()
+  await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+  const start = await committed(store, 'a', '1')
+  const watching = valuesUntil(store, start, '2')
+  await using lease = await store.lease(5_000)
+  assert.equal((await store.commit({ ...put('a', '2'), lease })).type, 'committed')
+  assert.deepEqual(await watching, ['2'])
+  assert.deepEqual(
+    (await store.read('')).entries.map(({ value }) => value),
+    ['2'],
+  )
+})
+
+test(
+  'an etcd that shows its version and compacts for administrators alone, as 3.6.11, is used, and said to run full',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    const logger = new MemoryLogger()
+    const store = await openWhereRefused(t, { addresses: [etcd.address], compacts: true, logger }, [STATUS, COMPACT])
+    await using _ = store
+    const revision = await committed(store, 'a', '1')
+    await store.compact(revision)
+    const told = logger.lines.filter(({ level }) => level === 'error')
+    assert.equal(told.length, 2, 'at the start, and when the history is due')
+    for (const { message } of told) assert.match(message, /compact .* takes the role root/)
+  },
+)
+
+/** Refuses these methods, because the installed etcd may be one that allows them. */
+async function openWhereRefused(
+  t: TestContext,
+  options: StoreOptions,
+  refused: readonly Method<never, unknown>[],
+): Promise<EtcdStore> {
+  const channel = await openChannel(options.addresses)
+  const { ask } = channel
+  t.mock.method(channel, 'ask', function (this: EtcdChannel, ...[method, request, rest]: Parameters<typeof ask>) {
+    if (!refused.some(({ path }) => path === method.path)) return ask.call(this, method, request, rest)
+    const refusal = { code: GRPC_CODE.permissionDenied, details: 'etcdserver: permission denied' }
+    return Promise.reject(new EtcdError(channel.endpoints, refusal))
+  })
+  const store = new EtcdStore(storeOptions(options), channel)
+  await store.check()
+  return store
+}
+
+test('a store with an account goes on when accounts are switched on, off, and on again', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using operator = await Operator.of(etcd)
+  const account = await operator.addUserOf(PREFIX)
+  await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+  const start = await committed(store, 'a', '0')
+  const watching = valuesUntil(store, start, '3')
+  const lease = await store.lease(5_000)
+  await operator.enable()
+  await committed(store, 'a', '1')
+  await operator.disable()
+  await committed(store, 'a', '2')
+  await operator.enable()
+  await committed(store, 'a', '3')
+  assert.deepEqual(await watching, ['1', '2', '3'])
+  assert.equal(lease.isLive(), true)
+  await lease.release()
+  assert.deepEqual((await store.read('~leases/')).entries, [])
+})
+
+test('a watch that begins after accounts were switched on signs in', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using operator = await Operator.of(etcd)
+  const account = await operator.addUserOf(PREFIX)
+  await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+  const start = await committed(store, 'a', '0')
+  await operator.enable()
+  const watching = valuesUntil(store, start, '1')
+  await using other = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+  await committed(other, 'a', '1')
+  assert.deepEqual(await watching, ['1'])
+})
+
+test(
+  'for a running store without an account, accounts that are switched on are as etcd away, until they are off again',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX })
+    const start = await committed(store, 'a', '0')
+    await operator.enable()
+    const watching = valuesUntil(store, start, '1')
+    await refusedAsAway(store, /user name is empty/)
+    await operator.disable()
+    await committedInTheEnd(store, 'a', '1')
+    assert.deepEqual(await watching, ['1'])
+  },
+)
+
+test(
+  'for a running store, a changed password and rights that were taken away are as etcd away, until they are back',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    const account = await operator.addUserOf(PREFIX)
+    await operator.enable()
+    await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+    const start = await committed(store, 'a', '0')
+    await operator.takeRights(account)
+    const watching = valuesUntil(store, start, '2')
+    await refusedAsAway(store, /permission denied/)
+    await operator.giveRights(account)
+    await committedInTheEnd(store, 'a', '1')
+    await operator.changePassword(account, 'changed')
+    await refusedAsAway(store, /authentication failed/)
+    await operator.changePassword(account, account.password)
+    await committedInTheEnd(store, 'a', '2')
+    assert.deepEqual(await watching, ['1', '2'])
+  },
+)
+
+async function refusedAsAway(store: MetadataStore, message: RegExp): Promise<void> {
+  const [commit] = await Promise.all([
+    store.commit(put('a', 'refused')),
+    assert.rejects(store.read(''), { name: StoreUnavailable.name, message }),
+  ])
+  assert.deepEqual(commit, { type: 'unknown' })
+}
+
+test(
+  'a store that may not do what it has to is refused when it is opened, and told what is missing',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    const account = await operator.addUserOf('/another')
+    await operator.enable()
+    const refused = async (given: typeof account | null, message: RegExp): Promise<void> => {
+      const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
+      await assert.rejects(opening, { name: StoreBroken.name, message })
+    }
+    await refused(account, /may not read and write the keys that start with "\/test\/"/)
+    await refused({ ...account, password: 'guessed' }, /authentication failed/)
+    await refused(null, /asks for an account: name one in metadata.store/)
+  },
+)
+
+test('signs in again when its token has ended, for a watch alone too', options, async () => {
+  await using etcd = await EtcdMember.start({ args: ['--auth-token-ttl', '1'] })
+  using operator = await Operator.of(etcd)
+  await operator.enable()
+  const account = operator.root
+  await using store = await openStore({ addresses: [etcd.address], account })
+  const start = await committed(store, 'a', '1')
+  await using lease = await store.lease(1_000)
+  await etcd.restart()
+  const watching = valuesUntil(store, start, '2')
+  await committedInTheEnd(store, 'a', '2')
+  assert.equal((await watching).at(-1), '2')
+  assert.ok(lease.epoch > start)
+  await etcd.restart()
+  // Only the watch is open, so it must notice that the token has ended.
+  const watchingAlone = valuesUntil(store, start, '3')
+  await using other = await openStore({ addresses: [etcd.address], account })
+  await committedInTheEnd(other, 'a', '3')
+  assert.equal((await watchingAlone).at(-1), '3')
+})
+
+test(
+  'an etcd that calls a token that has ended a lack of rights, as before 3.5.6, ends no watch',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    await operator.enable()
+    const account = operator.root
+    await using proxy = await TcpProxy.to(etcd.port)
+    proxy.reword('invalid auth token', 'permission denied ')
+    await using store = await openStore({ addresses: [proxy.address], account })
+    const start = await committed(store, 'a', '1')
+    await etcd.restart()
+    const watching = valuesUntil(store, start, '2')
+    await using other = await openStore({ addresses: [etcd.address], account })
+    await committedInTheEnd(other, 'a', '2')
+    assert.equal((await watching).at(-1), '2')
+  },
+)
+
+test('a request that is refused after a watch has signed out is sent again with a new token', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using operator = await Operator.of(etcd)
+  const account = await operator.addUserOf(PREFIX)
+  await operator.enable()
+  await using proxy = await TcpProxy.to(etcd.port)
+  using channel = await openChannel([proxy.address], account)
+  const key = `${PREFIX}/a`
+  const watch = await channel.stream(WATCH, { create: { key } }, TIMEOUT)
+  for await (const { created } of watch.messages) if (created) break
+  await operator.changePassword(account, account.password)
+  etcd.pause()
+  const before = proxy.requestBytes
+  const asking = channel.ask(RANGE, { key }, TIMEOUT)
+  await waitUntil('the request to be sent', async () =>
+    proxy.requestBytes > before ? { found: true } : { missing: 'nothing has passed' },
+  )
+  watch.signOut()
+  etcd.resume()
+  assert.deepEqual((await asking).kvs, [])
+})

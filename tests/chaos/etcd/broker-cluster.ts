@@ -1,0 +1,158 @@
+/** Brokers in their own processes that share one etcd, and their data directories, which stay when a process ends. */
+import { assert } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { imageOf } from '@ottla/metadata'
+import { type Looked, waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { OTTLA } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { openStore } from './store-of.ts'
+
+interface Member {
+  readonly directory: TempDirectory
+  process: BrokerProcess
+  /** The log of its earlier processes. */
+  readonly earlierLines: readonly string[]
+}
+
+export interface ClusterOptions {
+  /** The value of each broker's `metadata.store`. */
+  readonly store: (id: number) => string
+  readonly brokers: number
+  /** The address of each broker. Default: a free port of 127.0.0.1. Null: the settings have the listeners. */
+  readonly listen?: (id: number) => string | null
+  /** A command in front of each broker's command. */
+  readonly wrapper?: (id: number) => readonly string[]
+  /** More settings for each broker, as `name=value`. */
+  readonly settings?: readonly string[]
+  /** More arguments for each start of a broker. */
+  readonly args?: (id: number) => readonly string[]
+  /** The `ottla` command of the version to run. Default: this version. */
+  readonly ottla?: string
+}
+
+export class BrokerCluster implements AsyncDisposable {
+  readonly #options: ClusterOptions
+  readonly #members = new Map<number, Member>()
+
+  /** Starts brokers with the ids from 1 on, at the same time. Resolves when all of them serve. */
+  static async start(options: ClusterOptions): Promise<BrokerCluster> {
+    const { brokers, ottla = OTTLA } = options
+    const cluster = new BrokerCluster(options)
+    try {
+      await Promise.all(Array.from({ length: brokers }, (_, i) => cluster.#launch(i + 1, ottla).ready()))
+      return cluster
+    } catch (error) {
+      await cluster[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  private constructor(options: ClusterOptions) {
+    this.#options = options
+  }
+
+  get bootstrap(): string {
+    return Array.from(this.#members.values(), ({ process }) => process.bootstrap).join(',')
+  }
+
+  get ids(): readonly number[] {
+    return [...this.#members.keys()]
+  }
+
+  broker(id: number): BrokerProcess {
+    const member = this.#members.get(id)
+    assert(member !== undefined, `There is a broker ${id}`)
+    return member.process
+  }
+
+  /**
+   * Restarts a broker with its data, if wanted as another version. Resolves when it serves. Without `listen` it gets
+   * another port, which idle clients do not learn.
+   */
+  async restart(id: number, { ottla = OTTLA }: { ottla?: string } = {}): Promise<void> {
+    await this.#launch(id, ottla).ready()
+  }
+
+  /** As `restart`, but with an empty disk. */
+  async restartEmptied(id: number): Promise<void> {
+    const member = this.#members.get(id)!
+    member.directory[Symbol.dispose]()
+    this.#members.set(id, { ...member, directory: new TempDirectory(`broker-${id}`) })
+    await this.restart(id)
+  }
+
+  /** Starts another broker. Resolves when it serves. */
+  async add(id: number): Promise<void> {
+    assert(!this.#members.has(id), `There is no broker ${id} yet`)
+    await this.#launch(id, OTTLA).ready()
+  }
+
+  /** The logs of the brokers, for error messages. */
+  get logs(): string {
+    return Array.from(this.#members, ([id, { earlierLines, process }]) =>
+      [...earlierLines, ...process.logLines].map((line) => `${id}: ${line}`).join('\n'),
+    ).join('\n')
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(Array.from(this.#members.values(), ({ process }) => process.kill()))
+    for (const { directory } of this.#members.values()) directory[Symbol.dispose]()
+  }
+
+  #launch(id: number, ottla: string): BrokerProcess {
+    const before = this.#members.get(id)
+    const directory = before?.directory ?? new TempDirectory(`broker-${id}`)
+    const earlierLines = before === undefined ? [] : [...before.earlierLines, ...before.process.logLines]
+    const { store, settings = [], args = () => [], listen, wrapper } = this.#options
+    const words = [`node.id=${id}`, `metadata.store=${store(id)}`, ...settings]
+    const process = BrokerProcess.launch({
+      ottla,
+      dataDir: directory.path,
+      args: [...words.flatMap((one) => ['--set', one]), ...args(id)],
+      ...(listen === undefined ? {} : { listen: listen(id) }),
+      ...(wrapper === undefined ? {} : { wrapper: wrapper(id) }),
+    })
+    this.#members.set(id, { directory, process, earlierLines })
+    return process
+  }
+}
+
+/** The id of the controller, or NO_CONTROLLER. `prefix` is the one in `metadata.store`. */
+export async function controllerOf(etcd: string, prefix: string): Promise<number> {
+  await using store = await openStore({ addresses: [etcd], prefix })
+  return imageOf(await store.read('')).controllerId
+}
+
+export interface PartitionState {
+  readonly leader: number
+  readonly isr: readonly number[]
+  readonly leaderEpoch: number
+}
+
+/** The state of partition 0. */
+export async function stateOf(client: Client, topic: string): Promise<PartitionState> {
+  return (await statesOf(client, topic))[0]!
+}
+
+/** Resolves with the state of partition 0, when every partition has this in-sync set. */
+export async function untilIsr(
+  client: Client,
+  topic: string,
+  wanted: readonly number[],
+  waitMs?: number,
+): Promise<PartitionState> {
+  const look = async (): Promise<Looked<PartitionState>> => {
+    const states = await statesOf(client, topic)
+    return states.every(({ isr }) => `${isr}` === `${wanted}`)
+      ? { found: states[0]! }
+      : { missing: JSON.stringify(states) }
+  }
+  return await waitUntil(`the in-sync set ${wanted} of ${topic}`, look, waitMs)
+}
+
+async function statesOf(client: Client, topic: string): Promise<PartitionState[]> {
+  const [described] = await describeTopics(client, [topic])
+  return described!.partitions.map(({ leader, isr, leaderEpoch }) => ({ leader, isr: isr.toSorted(), leaderEpoch }))
+}

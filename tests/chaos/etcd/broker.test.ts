@@ -1,0 +1,148 @@
+/** A broker whose metadata are in a real etcd, started as users start it. */
+import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
+import { test } from 'node:test'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import { BrokerProcess, NotReadyError } from '../../support/broker-process.ts'
+import { CertificateAuthority } from '../../support/certificates.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { recordsOf } from '../../support/partition-contents.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+const options = await needs('etcd-server')
+const secure = await needs('etcd-server', 'openssl')
+const TOPIC = 'kept'
+
+function start(etcd: EtcdMember, dataDir: string): Promise<BrokerProcess> {
+  return BrokerProcess.start(launchOptions(etcd, dataDir))
+}
+
+function launchOptions(etcd: EtcdMember, dataDir: string): { dataDir: string; args: string[] } {
+  return { dataDir, args: ['--set', `metadata.store=etcd://${etcd.address}/one`] }
+}
+
+test('a broker finds its topics and records again, also when etcd was restarted meanwhile', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using directory = new TempDirectory('etcd-broker')
+  {
+    await using broker = await start(etcd, directory.path)
+    await using client = await connect(broker)
+    await createTopic(client, { name: TOPIC })
+    assert.equal((await produce(client, { topic: TOPIC }, batchOf(['before']))).error, 'NONE')
+    await etcd.restart()
+    await createTopic(client, { name: 'made-later' })
+    // After a kill, the next controller would have to wait nine seconds for the end of the lease.
+    assert.equal((await broker.stop()).exitCode, 0)
+  }
+  await using broker = await start(etcd, directory.path)
+  await using client = await connect(broker)
+  assert.deepEqual(
+    (await recordsOf(client, { topic: TOPIC })).map(({ value }) => value),
+    ['before'],
+  )
+})
+
+test('brokers that were given no id get one each, also when they start at once, and keep it', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using first = new TempDirectory('etcd-broker')
+  using second = new TempDirectory('etcd-broker')
+  const ids = async (): Promise<number[]> => {
+    await using one = BrokerProcess.launch(launchOptions(etcd, first.path))
+    await using other = BrokerProcess.launch(launchOptions(etcd, second.path))
+    await Promise.all([one.ready(), other.ready()])
+    const found = [await idOf(one), await idOf(other)]
+    for (const broker of [one, other]) assert.equal((await broker.stop()).exitCode, 0)
+    return found
+  }
+  const given = await ids()
+  assert.deepEqual(given.toSorted(), [1, 2])
+  assert.deepEqual(await ids(), given)
+})
+
+/** The id that the cluster has for the address of this broker. */
+async function idOf(broker: BrokerProcess): Promise<number> {
+  await using client = await connect(broker)
+  const { brokers } = await client.request(DescribeCluster, { includeClusterAuthorizedOperations: false })
+  return brokers.find(({ port }) => port === broker.port)!.brokerId
+}
+
+test('a data directory of another cluster is refused, as is an etcd that is not there', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using directory = new TempDirectory('etcd-broker')
+  await (await start(etcd, directory.path)).stop()
+  await using other = await EtcdMember.start()
+  await assert.rejects(start(other, directory.path), ended(/belongs to cluster/))
+  await etcd.kill()
+  await assert.rejects(
+    start(etcd, directory.path),
+    ended(new RegExp(`does not answer: etcd at http://${etcd.address}`)),
+  )
+})
+
+test(
+  'a broker keeps its metadata in an etcd that is reached over TLS, and says whom it does not trust',
+  secure,
+  async () => {
+    using authority = await CertificateAuthority.make()
+    await using etcd = await EtcdMember.start({ tls: { ...(await authority.certify('etcd')), ca: authority.cert } })
+    using directory = new TempDirectory('etcd-broker')
+    const { cert, key } = await authority.certify('broker')
+    const startWith = (options: string, name: string): Promise<BrokerProcess> => {
+      const store = `metadata.store=etcds://${etcd.secureAddress}/one?${options}`
+      return BrokerProcess.start({ dataDir: directory.of(name), args: ['--set', store] })
+    }
+    await Promise.all([
+      assert.rejects(startWith(`cert=${cert}&key=${key}`, 'trusts-nobody'), ended(/does not answer: .*certificate/)),
+      assert.rejects(startWith(`ca=${authority.cert}`, 'shows-nothing'), ended(/does not answer: .*certificate/)),
+    ])
+    await using broker = await startWith(`ca=${authority.cert}&cert=${cert}&key=${key}`, 'one')
+    await using client = await connect(broker)
+    await createTopic(client, { name: TOPIC })
+    // The broker must also renew its session over TLS.
+    await etcd.restart()
+    await createTopic(client, { name: 'made-later' })
+    assert.doesNotMatch(broker.logLines.join('\n'), /keeps leases alive/)
+  },
+)
+
+test(
+  'certificates for etcd are exchanged, for those of another authority too, without a restart of the broker',
+  secure,
+  async () => {
+    using directory = new TempDirectory('etcd-broker')
+    const file = (name: string): string => directory.of(name)
+    const exchange = async (authority: CertificateAuthority): Promise<void> => {
+      cpSync(authority.cert, file('ca.pem'))
+      for (const name of ['etcd', 'broker']) {
+        const { cert, key } = await authority.certify(name)
+        cpSync(cert, file(`${name}.pem`))
+        cpSync(key, file(`${name}.key`))
+      }
+    }
+    using old = await CertificateAuthority.make()
+    using next = await CertificateAuthority.make()
+    await exchange(old)
+    const tls = { cert: file('etcd.pem'), key: file('etcd.key'), ca: file('ca.pem') }
+    await using etcd = await EtcdMember.start({ tls })
+    const options = `ca=${file('ca.pem')}&cert=${file('broker.pem')}&key=${file('broker.key')}`
+    const store = `metadata.store=etcds://${etcd.secureAddress}/one?${options}`
+    await using broker = await BrokerProcess.start({ dataDir: file('data'), args: ['--set', store] })
+    await exchange(next)
+    await etcd.restart()
+    await using client = await connect(broker)
+    await createTopic(client, { name: TOPIC })
+    assert.doesNotMatch(broker.logLines.join('\n'), /session of this broker has ended/)
+  },
+)
+
+function ended(told: RegExp): (error: Error) => boolean {
+  return (error) => {
+    assert.ok(error instanceof NotReadyError)
+    assert.equal(error.exitCode, 1)
+    assert.match(error.errors, told)
+    assert.doesNotMatch(error.errors, /\n\s+at /, 'no stack where the message says it all')
+    return true
+  }
+}

@@ -1,0 +1,224 @@
+/** Three brokers on one real etcd, while the etcd or a broker is silent for longer than a session. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { type Client, openClient } from '@ottla/client'
+import { ask, createTopics, describeTopics } from '@ottla/client/admin'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { NO_CONTROLLER } from '@ottla/metadata'
+import { ALARM, COMPACT, GrpcSchema, RANGE } from '@ottla/metadata/testing/internals.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember, startEtcd } from '../../support/etcd-process.ts'
+import { BrokerCluster, controllerOf, stateOf, untilIsr } from './broker-cluster.ts'
+import { Load } from './load.ts'
+import { openChannel, openStore, put } from './store-of.ts'
+import { TcpProxy } from './tcp-proxy.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 120_000 }
+const TIMEOUT = { timeoutMs: 5_000 }
+const DEFRAGMENT = new GrpcSchema(
+  'package etcdserverpb; service Maintenance { rpc Defragment(Empty) returns (Empty); } message Empty {}',
+).method('Maintenance/Defragment')
+const TOPIC = 'kept'
+const ALL = [1, 2, 3]
+const SESSION_MS = 2_000
+/** Longer than a session and the time that brokers need to notice its end. */
+const SILENCE_MS = 3 * SESSION_MS
+/** Outlasts a restart of etcd, which takes seconds on a busy machine. */
+const LONG_SESSION_MS = 15_000
+
+interface ClusterSetup {
+  readonly store: (id: number) => string
+  readonly sessionMs?: number
+}
+
+interface World {
+  readonly t: TestContext
+  readonly cluster: BrokerCluster
+  readonly client: Client
+  readonly load: Load
+}
+
+/**
+ * Calls `run` under load. At the end the cluster must be whole, and have every acknowledged record once and in order.
+ */
+async function underLoad(
+  t: TestContext,
+  { store, sessionMs = SESSION_MS }: ClusterSetup,
+  run: (world: World) => Promise<void>,
+): Promise<void> {
+  const settings = [`broker.session.timeout.ms=${sessionMs}`]
+  await using cluster = await BrokerCluster.start({ store, brokers: 3, settings })
+  try {
+    await using client = await openClient({ bootstrap: cluster.bootstrap })
+    const configs = { 'min.insync.replicas': '2' }
+    const [created] = await createTopics(client, [{ name: TOPIC, assignments: [ALL], configs }])
+    assert.equal(created?.error, null)
+    await using load = new Load(client, TOPIC)
+    await load.more(20)
+    load.takeLongestGapMs()
+    await run({ t, cluster, client, load })
+    await load.more(20)
+    await untilIsr(client, TOPIC, ALL)
+    await load.stop()
+    t.diagnostic(`no acknowledgement for ${load.takeLongestGapMs()} ms`)
+    assert.deepEqual(await readValues(client, TOPIC), load.acknowledged)
+    for (const id of ALL) assert.ok(cluster.broker(id).isRunning, `broker ${id} runs`)
+  } catch (error) {
+    throw new Error(`The brokers' logs are\n${cluster.logs}`, { cause: error })
+  }
+}
+
+const place = (...members: readonly { address: string }[]): string =>
+  `etcd://${members.map(({ address }) => address).join(',')}/three`
+
+test(
+  'an etcd that is silent for longer than a session ends no broker; all goes on when it is back',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
+      etcd.pause()
+      await systemTimers.sleep(SILENCE_MS)
+      etcd.resume()
+      await load.more(20)
+      await untilIsr(client, TOPIC, ALL)
+      const [created] = await createTopics(client, [{ name: 'later', assignments: [ALL] }])
+      assert.equal(created?.error, null)
+    })
+  },
+)
+
+test('producers do not notice an etcd that was killed and is back within a session', options, async (t) => {
+  await using etcd = await EtcdMember.start()
+  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
+    const before = await stateOf(client, TOPIC)
+    await etcd.restart()
+    assert.deepEqual(await stateOf(client, TOPIC), before)
+  })
+})
+
+test('each of three etcd members may be killed: leaders stay and acknowledge records', options, async (t) => {
+  await using etcd = await startEtcd(3)
+  await underLoad(t, { store: () => place(...etcd.members) }, async ({ client, load }) => {
+    const before = await stateOf(client, TOPIC)
+    for (const member of etcd.members) {
+      await member.restart()
+      await load.more(20)
+    }
+    assert.deepEqual(await stateOf(client, TOPIC), before)
+  })
+})
+
+test(
+  'a leader that is cut off from etcd alone acknowledges nothing by itself, and follows when it is back',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    await using proxy = await TcpProxy.to(etcd.port)
+    await underLoad(t, { store: (id) => place(id === ALL[0] ? proxy : etcd) }, async ({ cluster, client, load }) => {
+      proxy.stall()
+      await usedByOthers(t, cluster, ALL[0]!)
+      await systemTimers.sleep(SESSION_MS)
+      proxy.heal()
+      await load.more(20)
+      assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, ALL[0])
+    })
+  },
+)
+
+test(
+  'a leader that stood still for longer than its session leads no more, and acknowledges nothing by itself',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    await underLoad(t, { store: () => place(etcd) }, async ({ cluster, client, load }) => {
+      const { leader } = await stateOf(client, TOPIC)
+      cluster.broker(leader).signal('SIGSTOP')
+      await usedByOthers(t, cluster, leader)
+      cluster.broker(leader).signal('SIGCONT')
+      await load.more(20)
+      assert.notEqual((await untilIsr(client, TOPIC, ALL)).leader, leader)
+    })
+  },
+)
+
+test('a full etcd stops only changes of topics, and no records, until there is room again', options, async (t) => {
+  await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${4 * 1024 * 1024}`] })
+  await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
+    await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })
+    const junk = put('junk', 'x'.repeat(500_000))
+    while ((await other.commit(junk)).type === 'committed');
+    await load.more(20)
+    const creating = (name: string) => createTopics(client, [{ name, assignments: [ALL] }])
+    const [refused] = await creating('refused')
+    assert.equal(refused?.error?.error, 'REQUEST_TIMED_OUT')
+    await makeRoom(etcd)
+    const [created] = await creating('later')
+    assert.equal(created?.error, null)
+  })
+})
+
+test('a broker that is further behind than etcd’s history reads all metadata again', options, async (t) => {
+  await using etcd = await EtcdMember.start()
+  await using proxy = await TcpProxy.to(etcd.port)
+  await underLoad(t, { store: (id) => place(id === ALL[2] ? proxy : etcd) }, async ({ cluster, client }) => {
+    proxy.cut()
+    const controller = await waitUntil('a controller that is not cut off', async () => {
+      const id = await controllerOf(etcd.address, '/three')
+      return id !== ALL[2] && id !== NO_CONTROLLER ? { found: id } : { missing: `it is ${id}` }
+    })
+    for (const name of ['one', 'two', 'three']) await createAt(client, controller, name)
+    await compactAll(etcd)
+    proxy.heal()
+    await using behind = await openClient({ bootstrap: cluster.broker(ALL[2]!).bootstrap })
+    await waitUntil('the last topic to be known there', async () => {
+      const [described] = await describeTopics(behind, ['three'])
+      return described?.error === null ? { found: described } : { missing: `${described?.error}` }
+    })
+  })
+})
+
+/** Sends the request to one broker, because another one may be cut off. */
+async function createAt(client: Client, nodeId: number, name: string): Promise<void> {
+  const assignments = [{ partitionIndex: 0, brokerIds: [nodeId] }]
+  const request = { topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }] }
+  const { topics } = await ask(client, { api: CreateTopics, request, reads: false, nodeId }, {})
+  assert.equal(topics[0]?.errorCode, 0)
+}
+
+/** Compacts, defragments and disarms the alarm, as an operator does. */
+async function makeRoom(etcd: EtcdMember): Promise<void> {
+  await compactAll(etcd)
+  using channel = await openChannel([etcd.address])
+  await channel.ask(DEFRAGMENT, {}, TIMEOUT)
+  const { alarms } = await channel.ask(ALARM, { action: 0 }, TIMEOUT)
+  for (const { memberId, alarm } of alarms) await channel.ask(ALARM, { action: 2, memberId, alarm }, TIMEOUT)
+}
+
+async function compactAll(etcd: EtcdMember): Promise<void> {
+  using channel = await openChannel([etcd.address])
+  const { header } = await channel.ask(RANGE, { key: 'any', countOnly: true }, TIMEOUT)
+  await channel.ask(COMPACT, { revision: header!.revision }, TIMEOUT)
+}
+
+/** Clients without a request in flight at the silent broker continue without it. */
+async function usedByOthers(t: TestContext, cluster: BrokerCluster, silent: number): Promise<void> {
+  const startMs = systemClock.monotonicMs()
+  const others = ALL.filter((id) => id !== silent)
+  await using client = await openClient({ bootstrap: others.map((id) => cluster.broker(id).bootstrap).join(',') })
+  await waitUntil(`another leader than ${silent}`, async () => {
+    const { leader } = await stateOf(client, TOPIC)
+    return others.includes(leader) ? { found: leader } : { missing: `${leader} leads` }
+  })
+  const topic = 'beside'
+  const [created] = await createTopics(client, [{ name: topic, assignments: [others] }])
+  assert.equal(created?.error, null)
+  await using load = new Load(client, topic)
+  await load.more(20)
+  await load.stop()
+  t.diagnostic(`others went on after ${Math.round(systemClock.monotonicMs() - startMs)} ms`)
+  assert.deepEqual(await readValues(client, topic), load.acknowledged)
+}

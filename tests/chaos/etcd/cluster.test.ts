@@ -1,0 +1,101 @@
+/** Three brokers in their own processes on one real etcd, as users run them. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { type Client, openClient } from '@ottla/client'
+import { createAcls, createTopics, listAcls } from '@ottla/client/admin'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { BrokerCluster, controllerOf, stateOf, untilIsr } from './broker-cluster.ts'
+import { Load } from './load.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 120_000 }
+const TOPIC = 'kept'
+const ALL = [1, 2, 3]
+
+interface World {
+  readonly t: TestContext
+  readonly cluster: BrokerCluster
+  readonly client: Client
+  readonly load: Load
+}
+
+/** Ends the leader. Resolves when records are acknowledged again, and the old leader is back in sync. */
+async function replaceLeader({ t, cluster, client, load }: World, how: 'kill' | 'stop'): Promise<void> {
+  const { leader, leaderEpoch } = await stateOf(client, TOPIC)
+  load.takeLongestGapMs()
+  const exit = await cluster.broker(leader)[how]()
+  if (how === 'stop') assert.equal(exit.exitCode, 0)
+  await load.more(20)
+  t.diagnostic(`${how} of broker ${leader}: no acknowledgement for ${load.takeLongestGapMs()} ms`)
+  const after = await stateOf(client, TOPIC)
+  assert.notEqual(after.leader, leader)
+  assert.ok(after.leaderEpoch > leaderEpoch)
+  await cluster.restart(leader)
+  const whole = await untilIsr(client, TOPIC, ALL)
+  assert.equal(whole.leader, after.leader, 'who comes back does not lead at once')
+  await load.more(20)
+}
+
+test(
+  'what three brokers acknowledged survives the end of one leader after the other, by kill -9 and by SIGTERM, and producing goes on',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    await using cluster = await BrokerCluster.start({ store: () => `etcd://${etcd.address}/three`, brokers: 3 })
+    try {
+      await using client = await openClient({ bootstrap: cluster.bootstrap })
+      const controller = await controllerOf(etcd.address, '/three')
+      const replicas = [controller, ...ALL.filter((id) => id !== controller)]
+      const configs = { 'min.insync.replicas': '2' }
+      const [created] = await createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }])
+      assert.equal(created?.error, null)
+      await using load = new Load(client, TOPIC)
+      await load.more(20)
+      // The first leader is also the controller.
+      for (const how of ['kill', 'stop', 'kill'] as const) await replaceLeader({ t, cluster, client, load }, how)
+      await load.stop()
+      assert.deepEqual(await readValues(client, TOPIC), load.acknowledged)
+    } catch (error) {
+      throw new Error(`The brokers' logs are\n${cluster.logs}`, { cause: error })
+    }
+  },
+)
+
+test(
+  'with access control lists that leave clients one topic, brokers that start at once or come back replicate as before',
+  options,
+  async (t) => {
+    const settings = [
+      'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found=true',
+    ]
+    await using etcd = await EtcdMember.start()
+    const store = () => `etcd://${etcd.address}/guarded`
+    await using cluster = await BrokerCluster.start({ store, brokers: 3, settings })
+    try {
+      await using client = await openClient({ bootstrap: cluster.bootstrap })
+      const [created] = await createTopics(client, [
+        { name: TOPIC, assignments: [ALL], configs: { 'min.insync.replicas': '2' } },
+      ])
+      assert.equal(created?.error, null)
+      const anybody = { principal: 'User:ANONYMOUS', host: '*', operation: 'all', patternType: 'literal' } as const
+      const outcomes = await createAcls(client, [
+        { ...anybody, resourceType: 'topic', resourceName: TOPIC, permission: 'allow' },
+        { ...anybody, resourceType: 'cluster', resourceName: 'kafka-cluster', permission: 'deny' },
+      ])
+      assert.deepEqual(
+        outcomes.map(({ error }) => error),
+        [null, null],
+      )
+      await using load = new Load(client, TOPIC)
+      await load.more(20)
+      await replaceLeader({ t, cluster, client, load }, 'kill')
+      await load.stop()
+      assert.deepEqual(await readValues(client, TOPIC), load.acknowledged)
+      await assert.rejects(listAcls(client), { error: 'CLUSTER_AUTHORIZATION_FAILED' })
+    } catch (error) {
+      throw new Error(`The brokers' logs are\n${cluster.logs}`, { cause: error })
+    }
+  },
+)

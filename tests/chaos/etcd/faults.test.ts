@@ -1,0 +1,217 @@
+/** The metadata store while a real etcd fails. The tests cause each fault in etcd or in the network. */
+import assert from 'node:assert/strict'
+import dns from 'node:dns'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { systemTimers } from '@ottla/base/time'
+import { StoreUnavailable, type WatchEvent } from '@ottla/metadata'
+import { ALARM, ALARM_CORRUPT, COMPACT, RANGE } from '@ottla/metadata/testing/internals.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember, startEtcd } from '../../support/etcd-process.ts'
+import { committed, committedInTheEnd, openChannel, openStore, put, valuesUntil } from './store-of.ts'
+import { TcpProxy } from './tcp-proxy.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 60_000 }
+const TIMEOUT = { timeoutMs: 5_000 }
+
+test('a restart of etcd loses no commit and no revision of a watch', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using store = await openStore({ addresses: [etcd.address] })
+  const start = await committed(store, 'a', '0')
+  const watching = valuesUntil(store, start, '2')
+  await committed(store, 'a', '1')
+  await etcd.restart()
+  await committedInTheEnd(store, 'a', '2')
+  assert.deepEqual([...new Set(await watching)], ['1', '2'])
+})
+
+test(
+  'an etcd that is cut off leaves a commit unknown and a read unavailable, in bounded time, by name',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    await using proxy = await TcpProxy.to(etcd.port)
+    await using store = await openStore({ addresses: [proxy.address] })
+    const start = await committed(store, 'a', '0')
+    const watching = valuesUntil(store, start, 'after')
+    proxy.stall()
+    const reading = store.read('a')
+    const [commit] = await Promise.all([
+      store.commit(put('a', 'during')),
+      assert.rejects(reading, (error) => error instanceof StoreUnavailable && error.message.includes(proxy.address)),
+    ])
+    assert.deepEqual(commit, { type: 'unknown' })
+    proxy.heal()
+    await committedInTheEnd(store, 'a', 'after')
+    assert.equal((await watching).at(-1), 'after')
+  },
+)
+
+test('if one of three members is paused, another one answers, and a watch continues there', options, async () => {
+  await using cluster = await startEtcd(3)
+  const [first, second] = cluster.members
+  await using store = await openStore({ addresses: cluster.members.map(({ address }) => address) })
+  await using other = await openStore({ addresses: [second!.address] })
+  const start = await committed(store, 'a', '0')
+  const watching = valuesUntil(store, start, '2')
+  await committed(other, 'a', '1')
+  first!.pause()
+  await committedInTheEnd(other, 'a', '2')
+  assert.deepEqual([...new Set(await watching)], ['1', '2'])
+  assert.equal((await store.read('a')).entries[0]?.value, '2')
+  first!.resume()
+})
+
+test('after the kill of a member and a change of leader, commits continue and leases stay', options, async () => {
+  await using cluster = await startEtcd(3)
+  await using store = await openStore({ addresses: cluster.members.map(({ address }) => address) })
+  const lease = await store.lease(10_000)
+  await store.commit({ ...put('alive', 'yes'), lease })
+  for (const member of cluster.members) {
+    await member.kill()
+    await committedInTheEnd(store, 'a', member.address)
+    member.launch()
+    await member.serves()
+  }
+  assert.equal(lease.isLive(), true)
+  assert.equal((await store.read('alive')).entries.length, 1)
+})
+
+test('a member that comes back with its name and another address is found', options, async (t) => {
+  await using etcd = await EtcdMember.start()
+  const addresses = [{ address: '127.0.0.2', family: 4 }]
+  t.mock.method(dns.promises, 'lookup', async () => addresses)
+  using channel = await openChannel([`etcd.test:${etcd.port}`])
+  await assert.rejects(channel.ask(RANGE, { key: 'a' }, { timeoutMs: 500 }), StoreUnavailable)
+  addresses[0]!.address = '127.0.0.1'
+  assert.deepEqual((await channel.ask(RANGE, { key: 'a' }, TIMEOUT)).kvs, [])
+})
+
+test('a slow watcher gets an error if its history was compacted, and reads everything again', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using proxy = await TcpProxy.to(etcd.port)
+  await using store = await openStore({ addresses: [proxy.address] })
+  await using writer = await openStore({ addresses: [etcd.address] })
+  const start = await committed(writer, 'a', '0')
+  const events: WatchEvent[] = []
+  const watching = (async () => {
+    for await (const event of store.watch(start, { signal: new AbortController().signal })) events.push(event)
+  })()
+  proxy.cut()
+  let last = start
+  for (const value of ['1', '2', '3']) last = await committed(writer, 'a', value)
+  using channel = await openChannel([etcd.address])
+  await channel.ask(COMPACT, { revision: last }, TIMEOUT)
+  proxy.heal()
+  await watching
+  assert.deepEqual(events, [{ type: 'compacted' }])
+  assert.equal((await store.read('a')).entries[0]?.value, '3')
+})
+
+test(
+  'an etcd out of space refuses changes as unknown, is told of by name, and once; reads go on',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
+    const logger = new MemoryLogger()
+    await using store = await openStore({ addresses: [etcd.address], logger })
+    const big = 'x'.repeat(500_000)
+    let outcome = await store.commit(put('a', big))
+    for (let i = 0; i < 20 && outcome.type === 'committed'; i++) outcome = await store.commit(put('a', big))
+    assert.deepEqual(outcome, { type: 'unknown' })
+    assert.deepEqual(await store.commit(put('b', '1')), { type: 'unknown' })
+    await assert.rejects(store.lease(1_000), StoreUnavailable)
+    assert.equal((await store.read('a')).entries[0]?.value, big)
+    const told = logger.lines.filter(({ level }) => level === 'error')
+    assert.equal(told.length, 1)
+    assert.match(told[0]!.message, /out of space \(alarm NOSPACE\)/)
+    assert.match(String(told[0]!.fields['endpoints']), new RegExp(etcd.address))
+  },
+)
+
+const [RAISE, CLEAR] = [1, 2]
+
+test(
+  'an etcd that found its data damaged refuses changes as unknown, until the alarm is cleared',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    const logger = new MemoryLogger()
+    await using store = await openStore({ addresses: [etcd.address], logger })
+    await committed(store, 'a', '1')
+    using channel = await openChannel([etcd.address])
+    await channel.ask(ALARM, { action: RAISE, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+    assert.deepEqual(await store.commit(put('a', '2')), { type: 'unknown' })
+    await assert.rejects(store.lease(1_000), StoreUnavailable)
+    assert.equal((await store.read('a')).entries[0]?.value, '1')
+    const told = logger.lines.filter(({ level }) => level === 'error')
+    assert.deepEqual([told.length, /damaged \(alarm CORRUPT\)/.test(told[0]!.message)], [1, true])
+    await channel.ask(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+    await committed(store, 'a', '2')
+  },
+)
+
+test(
+  'an etcd with smaller limits refuses large changes as unknown, by name, and takes the others',
+  options,
+  async () => {
+    const limits = ['--max-request-bytes', '100000', '--max-txn-ops', '8']
+    await using etcd = await EtcdMember.start({ args: limits })
+    const logger = new MemoryLogger()
+    await using store = await openStore({ addresses: [etcd.address], logger })
+    const puts = Array.from({ length: 9 }, (_, i) => ({ key: `${i}`, value: '' }))
+    for (const large of [put('a', 'x'.repeat(200_000)), put('a', 'x'.repeat(900_000)), { ...put('a', ''), puts }]) {
+      assert.deepEqual(await store.commit(large), { type: 'unknown' })
+      await committed(store, 'b', '1')
+    }
+    const told = logger.lines.filter(({ level }) => level === 'error')
+    assert.equal(told.length, 3)
+    for (const { message } of told) assert.match(message, /--max-request-bytes and --max-txn-ops/)
+  },
+)
+
+test('a store is disposed soon, even while etcd is away and a lease is requested', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using proxy = await TcpProxy.to(etcd.port)
+  const store = await openStore({ addresses: [proxy.address] })
+  proxy.cut()
+  assert.deepEqual(await store.commit(put('a', '1')), { type: 'unknown' }, 'the connection has broken')
+  const leasing = assert.rejects(store.lease(5_000), StoreUnavailable)
+  const disposing = store[Symbol.asyncDispose]()
+  const late = systemTimers.sleep(5_000).then(() => 'late')
+  assert.notEqual(await Promise.race([disposing, late]), 'late')
+  await leasing
+})
+
+test('a lease that cannot be renewed is lost before etcd deletes its keys', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using proxy = await TcpProxy.to(etcd.port)
+  await using store = await openStore({ addresses: [proxy.address] })
+  await using other = await openStore({ addresses: [etcd.address] })
+  const lease = await store.lease(2_000)
+  await store.commit({ ...put('controller', 'one'), lease })
+  const vanished = (async () => {
+    for (;;) {
+      if ((await other.read('controller')).entries.length === 0) return lease.lost.aborted
+      await systemTimers.sleep(20)
+    }
+  })()
+  proxy.stall()
+  assert.equal(await vanished, true)
+  proxy.heal()
+})
+
+test('a read can be awaited although other programs write to the same etcd', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using ours = await openStore({ addresses: [etcd.address], prefix: '/ours' })
+  await using theirs = await openStore({ addresses: [etcd.address], prefix: '/theirs' })
+  const start = await committed(ours, 'a', '1')
+  await committed(theirs, 'a', 'not ours')
+  const { revision, entries } = await ours.read('')
+  assert.deepEqual(entries, [{ key: 'a', value: '1', revision: start }])
+  assert.ok(revision > start)
+  for await (const event of ours.watch(start, { signal: new AbortController().signal })) {
+    assert.ok(event.type === 'revision' && event.changes.length === 0)
+    if (event.revision >= revision) break
+  }
+})

@@ -1,0 +1,73 @@
+/**
+ * One producer that writes all the time, its acknowledged records, and its longest wait. Also reads the records back.
+ */
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+
+/** After `more`, so many records follow without a pause. A fault that is injected then meets a record in flight. */
+const BURST_RECORDS = 30
+const PAUSE_MS = 40
+
+/**
+ * Produces one record after the other with acks=all, until it is stopped. It pauses between records while the caller waits for something
+ * else: at full speed three brokers would take more than a core.
+ */
+export class Load implements AsyncDisposable {
+  readonly acknowledged: string[] = []
+  /** The longest time between two acknowledgements since the last call. */
+  #longestGapMs = 0
+  readonly #topic: string
+  readonly #producer: Producer
+  readonly #running: Promise<void>
+  #isOver = false
+  /** The number of acknowledged records from which on it pauses. */
+  #burstEnd = 0
+
+  constructor(client: Client, topic: string) {
+    this.#topic = topic
+    this.#producer = new Producer(client, { acks: 'all' })
+    this.#running = this.#run()
+    // `stop` reports a failure. Until then, a rejection must not end the process.
+    this.#running.catch(() => {})
+  }
+
+  /** Resolves when this many more records are acknowledged. */
+  async more(count: number): Promise<void> {
+    const wanted = this.acknowledged.length + count
+    this.#burstEnd = Number.POSITIVE_INFINITY
+    await waitUntil(`${wanted} acknowledgements`, async () => {
+      const have = this.acknowledged.length
+      return have >= wanted ? { found: have } : { missing: `there are ${have}` }
+    })
+    this.#burstEnd = this.acknowledged.length + BURST_RECORDS
+  }
+
+  takeLongestGapMs(): number {
+    const gapMs = this.#longestGapMs
+    this.#longestGapMs = 0
+    return Math.round(gapMs)
+  }
+
+  /** Rejects if a record was refused. */
+  async stop(): Promise<void> {
+    this.#isOver = true
+    await this.#running
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop().catch(() => {})
+    await this.#producer[Symbol.asyncDispose]()
+  }
+
+  async #run(): Promise<void> {
+    for (let i = 0; !this.#isOver; i++) {
+      const sentMs = systemClock.monotonicMs()
+      await this.#producer.send(this.#topic, { partition: 0, value: `${i}` })
+      this.acknowledged.push(`${i}`)
+      this.#longestGapMs = Math.max(this.#longestGapMs, systemClock.monotonicMs() - sentMs)
+      if (this.acknowledged.length >= this.#burstEnd) await systemTimers.sleep(PAUSE_MS)
+    }
+  }
+}

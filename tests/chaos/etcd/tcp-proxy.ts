@@ -1,0 +1,100 @@
+/** A proxy to a port on this machine. A test can cut it, or stall it while connections stay open. */
+import { connect, createServer, type Server, type Socket } from 'node:net'
+import { deferred } from '@ottla/base'
+
+export class TcpProxy implements AsyncDisposable {
+  readonly #server: Server
+  readonly #sockets = new Set<Socket>()
+  #port: number
+  #mode: 'open' | 'stalled' | 'cut' = 'open'
+  #isMuted = false
+  #wording: readonly [said: string, instead: string] = ['', '']
+  /** The bytes of all requests that have passed. */
+  requestBytes = 0
+
+  private constructor(port: number) {
+    this.#port = port
+    this.#server = createServer((from) => this.#join(from))
+  }
+
+  static async to(port: number): Promise<TcpProxy> {
+    const proxy = new TcpProxy(port)
+    const listening = deferred<void>()
+    proxy.#server.listen(0, '127.0.0.1', () => listening.resolve())
+    await listening.promise
+    return proxy
+  }
+
+  /** HOST:PORT. */
+  get address(): string {
+    return `127.0.0.1:${(this.#server.address() as { port: number }).port}`
+  }
+
+  /** No bytes pass in either direction. Connections stay open, and new ones are accepted. */
+  stall(): void {
+    this.#mode = 'stalled'
+    for (const socket of this.#sockets) socket.pause()
+  }
+
+  /** Connections break. New ones break at once. */
+  cut(): void {
+    this.#mode = 'cut'
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  /** Connections break. New ones lead to another port. */
+  redirect(port: number): void {
+    this.#port = port
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  /** Everything passes again, also the bytes that were stalled. */
+  heal(): void {
+    this.#mode = 'open'
+    this.#isMuted = false
+    for (const socket of this.#sockets) socket.resume()
+  }
+
+  /** Requests pass, and replies are dropped, until `heal`. */
+  mute(): void {
+    this.#isMuted = true
+  }
+
+  /** Replaces a text in replies by another one of the same length, as if another version of etcd had answered. */
+  reword(said: string, instead: string): void {
+    this.#wording = [said, instead]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const closed = deferred<void>()
+    this.#server.close(() => closed.resolve())
+    for (const socket of this.#sockets) socket.destroy()
+    await closed.promise
+  }
+
+  #join(from: Socket): void {
+    if (this.#mode === 'cut') return void from.destroy()
+    const to = connect(this.#port, '127.0.0.1')
+    from.on('data', (chunk) => {
+      this.requestBytes += chunk.length
+    })
+    this.#pass(from, to, (chunk) => to.write(chunk))
+    this.#pass(to, from, (chunk) => this.#isMuted || from.write(this.#reworded(chunk)))
+    if (this.#mode === 'stalled') for (const socket of [from, to]) socket.pause()
+  }
+
+  #reworded(chunk: Buffer): Buffer {
+    const [said, instead] = this.#wording
+    return said === '' ? chunk : Buffer.from(chunk.toString('latin1').replaceAll(said, instead), 'latin1')
+  }
+
+  #pass(from: Socket, to: Socket, onData: (chunk: Buffer) => void): void {
+    this.#sockets.add(from)
+    from.on('data', (chunk) => onData(chunk as Buffer))
+    from.on('error', () => {})
+    from.on('close', () => {
+      this.#sockets.delete(from)
+      to.destroy()
+    })
+  }
+}

@@ -1,0 +1,89 @@
+/** The metadata store when etcd returns older data than before: one stale reply, or a restored backup. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { type Clock, systemClock } from '@ottla/base/time'
+import { StoreBroken } from '@ottla/metadata'
+import type { EtcdStore } from '@ottla/metadata/etcd'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { committed, openStore, put } from './store-of.ts'
+import { TcpProxy } from './tcp-proxy.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 60_000 }
+const { signal } = new AbortController()
+const WENT_BACK = { name: StoreBroken.name, message: /went back in time/ }
+
+/** Time runs faster for the store, so that the test need not wait as long as an election may take. */
+const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.monotonicMs() }
+
+/** A store that has seen newer data than `older` has. Its next replies come from `older`. */
+async function withOlderAnswers(
+  clock: Clock,
+  run: (world: {
+    store: EtcdStore
+    etcd: EtcdMember
+    older: EtcdMember
+    proxy: TcpProxy
+    isDoubted: () => Promise<boolean>
+  }) => Promise<void>,
+): Promise<void> {
+  await using etcd = await EtcdMember.start()
+  const logger = new MemoryLogger()
+  await using proxy = await TcpProxy.to(etcd.port)
+  await using store = await openStore({ addresses: [proxy.address], clock, logger })
+  await committed(store, 'a', '1')
+  await using older = await etcd.copy()
+  for (const value of ['2', '3']) while ((await store.commit(put('a', value))).type !== 'committed');
+  assert.equal((await store.read('a')).entries[0]?.value, '3')
+  proxy.redirect(older.port)
+  const isDoubted = () =>
+    waitUntil('an older answer to be noticed', async () =>
+      logger.lines.some(({ message }) => /older state than before/.test(message))
+        ? { found: true }
+        : { missing: 'no word of it' },
+    )
+  await run({ store, etcd, older, proxy, isDoubted })
+}
+
+test('a stale reply has no effect', options, async () => {
+  await withOlderAnswers(systemClock, async ({ store, etcd, proxy, isDoubted }) => {
+    const reading = store.read('a')
+    await isDoubted()
+    const committing = store.commit(put('b', '1'))
+    proxy.redirect(etcd.port)
+    assert.equal((await reading).entries[0]?.value, '3')
+    assert.notEqual((await committing).type, 'conflict')
+    await committed(store, 'a', '4')
+  })
+})
+
+test('an etcd that was restored from a backup is refused, and gets no writes', options, async () => {
+  await withOlderAnswers(QUICK_CLOCK, async ({ store, older }) => {
+    await assert.rejects(async () => {
+      for (;;) await store.read('').catch(unlessBroken)
+    }, WENT_BACK)
+    await assert.rejects(store.commit(put('a', 'lost')), WENT_BACK)
+    await using fresh = await openStore({ addresses: [older.address] })
+    assert.equal((await fresh.read('a')).entries[0]?.value, '1')
+  })
+})
+
+test('watches refuse a restored etcd too, if it has newer revisions by now', options, async () => {
+  await withOlderAnswers(systemClock, async ({ store, older }) => {
+    await using other = await openStore({ addresses: [older.address], prefix: '/other' })
+    for (let i = 0; i < 9; i++) await committed(other, 'x', `${i}`)
+    await assert.rejects(Array.fromAsync(store.watch(4, { signal })), WENT_BACK)
+  })
+})
+
+test('a watch from a revision that etcd has not reached is refused', options, async () => {
+  await using etcd = await EtcdMember.start()
+  await using store = await openStore({ addresses: [etcd.address], clock: QUICK_CLOCK })
+  await assert.rejects(Array.fromAsync(store.watch(99, { signal })), WENT_BACK)
+})
+
+function unlessBroken(error: unknown): void {
+  if (error instanceof StoreBroken) throw error
+}

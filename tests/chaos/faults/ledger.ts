@@ -1,0 +1,123 @@
+/**
+ * Knows what was sent, stored and handled, and what is wrong about it: a record that is stored and never handled, one that comes again
+ * without a reason, a key whose records come out of order, and silence. Each value is `KEY:NUMBER`, and the numbers of a key rise.
+ */
+import type { ConsumerRecord } from '@ottla/client/consumer'
+
+interface Handled {
+  readonly atMs: number
+  readonly member: string
+}
+
+const FAULTS_MAX = 20
+
+export class Ledger {
+  /** What is wrong. */
+  readonly faults: string[] = []
+  readonly #nowMs: () => number
+  /** By `PARTITION@OFFSET`. */
+  readonly #stored = new Map<string, string>()
+  /** Acknowledged, and not handled yet: the place of each value. */
+  readonly #open = new Map<string, string>()
+  readonly #handled = new Map<string, Handled>()
+  /** The highest number of each key that was handled. */
+  readonly #last = new Map<string, number>()
+  /** Records that came again, with the member that had them first. */
+  readonly #repeated: (Handled & { readonly value: string })[] = []
+  /** When each member has last lost partitions or failed to commit. Others then get its records again, maybe before it knows. */
+  readonly #excusedMs = new Map<string, number>()
+  /** By partition: how many records are not handled, and when the last one was, or since when there is one. */
+  readonly #waiting = new Map<number, { count: number; sinceMs: number }>()
+  /** The longest time in which no record of a partition was handled, although there were some. */
+  silenceMs = 0
+  failedSends = 0
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs
+  }
+
+  get storedCount(): number {
+    return this.#stored.size
+  }
+
+  get handledCount(): number {
+    return this.#handled.size
+  }
+
+  get repeatedCount(): number {
+    return this.#repeated.length
+  }
+
+  get openCount(): number {
+    return this.#open.size
+  }
+
+  stored({ partition, offset }: { partition: number; offset: number }, value: string): void {
+    const place = `${partition}@${offset}`
+    const before = this.#stored.get(place)
+    if (before !== undefined) this.#fault(`${before} and ${value} are both acknowledged at ${place}`)
+    this.#stored.set(place, value)
+    if (this.#handled.has(value)) return
+    this.#open.set(value, place)
+    const waiting = this.#waiting.get(partition)
+    if (waiting === undefined || waiting.count === 0) this.#waiting.set(partition, { count: 1, sinceMs: this.#nowMs() })
+    else waiting.count++
+  }
+
+  /** What the member has processed since its last commit comes again. */
+  excuse(member: string): void {
+    this.#excusedMs.set(member, this.#nowMs())
+  }
+
+  handled(member: string, { partition, value: bytes }: ConsumerRecord): void {
+    const value = String(bytes)
+    const nowMs = this.#nowMs()
+    const waiting = this.#waiting.get(partition)
+    if (waiting !== undefined) waiting.sinceMs = nowMs
+    const before = this.#handled.get(value)
+    if (before !== undefined) return void this.#repeated.push({ value, ...before })
+    this.#handled.set(value, { atMs: nowMs, member })
+    if (this.#open.delete(value)) waiting!.count--
+    const [key, number] = value.split(':') as [string, string]
+    const last = this.#last.get(key) ?? -1
+    if (Number(number) < last) this.#fault(`${value} came after ${key}:${last}`)
+    this.#last.set(key, Math.max(last, Number(number)))
+  }
+
+  /** To be called regularly. */
+  look(): void {
+    const nowMs = this.#nowMs()
+    for (const { count, sinceMs } of this.#waiting.values())
+      if (count > 0) this.silenceMs = Math.max(this.silenceMs, nowMs - sinceMs)
+  }
+
+  /** To be called when all members have left: what is wrong by then. */
+  close(): void {
+    for (const [value, place] of this.#open) this.#fault(`${value} is stored at ${place}, and was never handled`)
+    for (const { value, member, atMs } of this.#repeated)
+      if ((this.#excusedMs.get(member) ?? -1) < atMs)
+        this.#fault(`${value} came again after ${member}, without a reason`)
+  }
+
+  /** Compares what the log has in the end. */
+  inLog(records: Iterable<ConsumerRecord>): void {
+    const places = new Map<string, string>()
+    const last = new Map<string, number>()
+    for (const { partition, offset, value: bytes } of records) {
+      const [value, place] = [String(bytes), `${partition}@${offset}`]
+      const [key, number] = value.split(':') as [string, string]
+      const before = places.get(value)
+      if (before !== undefined) this.#fault(`${value} is stored twice, at ${before} and ${place}`)
+      places.set(value, place)
+      if (Number(number) < (last.get(key) ?? -1)) this.#fault(`${value} is stored after ${key}:${last.get(key)}`)
+      last.set(key, Number(number))
+    }
+    for (const [place, value] of this.#stored)
+      if (places.get(value) !== place)
+        this.#fault(`${value} was acknowledged at ${place}, and is at ${places.get(value)}`)
+  }
+
+  #fault(text: string): void {
+    if (this.faults.length < FAULTS_MAX) this.faults.push(text)
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * The client under faults, by hand: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and members
+ * of a group work all the time, while brokers are killed and stopped, partitions move, connections are slow or cut in the middle of a
+ * request or reply, members come and go, and handlers fail. Fails if an acknowledged record is lost or stored twice, a key is out of
+ * order, a record comes again without a reason, nothing moves for too long, or something keeps the process alive in the end.
+ */
+import { parseArgs } from 'node:util'
+import { seededRandom } from '@ottla/base'
+import { pause, systemClock, systemTimers } from '@ottla/base/time'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { CLUSTERS, type ClusterKind } from './clusters.ts'
+import { Ledger } from './ledger.ts'
+import { Party } from './party.ts'
+import { FAULTS } from './trouble.ts'
+
+const MINUTE_MS = 60_000
+/** A member that is stopped for good is removed after 45 s. Then another one continues. */
+const SILENCE_MS_MAX = 90_000
+const FINISH_MS_MAX = 180_000
+const LOOK_MS = 500
+const REST_MS_MAX = 4_000
+/** For connections that are closing. */
+const END_MS_MAX = 5_000
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { minutes: { type: 'string', default: '10' }, seed: { type: 'string', default: '1' } },
+})
+const [kind = 'ottla'] = positionals
+if (!(kind in CLUSTERS)) throw new Error(`Cannot run "${kind}": give ${Object.keys(CLUSTERS).join(' or ')}`)
+
+const beganMs = systemClock.monotonicMs()
+const say = (text: string): void => {
+  const seconds = ((systemClock.monotonicMs() - beganMs) / 1000).toFixed(1).padStart(6)
+  process.stdout.write(`${seconds} s  ${text}\n`)
+}
+
+async function untilHandled(ledger: Ledger): Promise<void> {
+  for (let waitedMs = 0; ledger.openCount > 0 && waitedMs < FINISH_MS_MAX; waitedMs += LOOK_MS)
+    await systemTimers.sleep(LOOK_MS)
+}
+
+async function watch(ledger: Ledger, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    ledger.look()
+    await pause(LOOK_MS, { timers: systemTimers, signal })
+  }
+}
+
+async function run(): Promise<Ledger> {
+  using directory = new TempDirectory('faults')
+  await using cluster = await CLUSTERS[kind as ClusterKind](directory.path)
+  const random = seededRandom(`faults ${values.seed}`)
+  const ledger = new Ledger(() => systemClock.monotonicMs())
+  const party = await Party.begin({ cluster, random, ledger, say })
+  const over = new AbortController()
+  const watching = watch(ledger, over.signal)
+  const endMs = systemClock.monotonicMs() + Number(values.minutes) * MINUTE_MS
+  while (systemClock.monotonicMs() < endMs) {
+    const { name, act } = FAULTS[random.below(FAULTS.length)]!
+    say(
+      `${name}; ${ledger.storedCount} stored, ${ledger.openCount} of them not handled, ${ledger.repeatedCount} came again`,
+    )
+    await act({ cluster, random, party })
+    await systemTimers.sleep(random.below(REST_MS_MAX))
+  }
+  say('no more faults')
+  await party.finishSending()
+  await untilHandled(ledger)
+  over.abort()
+  await watching
+  await party.end()
+  return ledger
+}
+
+const ledger = await run()
+ledger.close()
+if (ledger.silenceMs > SILENCE_MS_MAX)
+  ledger.faults.push(`Nothing of a partition was handled for ${Math.round(ledger.silenceMs / 1000)} s`)
+const { storedCount, handledCount, repeatedCount, failedSends, silenceMs } = ledger
+say(`${storedCount} stored, ${failedSends} sends failed, ${handledCount} handled, ${repeatedCount} came again`)
+say(`the longest time without a handled record of a partition that has some: ${Math.round(silenceMs)} ms`)
+for (const fault of ledger.faults) say(`WRONG: ${fault}`)
+process.exitCode = ledger.faults.length > 0 ? 1 : 0
+
+// The process ends by itself if no timer, socket or other handle is left.
+const guard = setTimeout(() => {
+  say(`WRONG: something keeps the process alive: ${process.getActiveResourcesInfo().join(', ')}`)
+  process.exit(1)
+}, END_MS_MAX)
+guard.unref()

@@ -1,0 +1,80 @@
+/** The faults that befall the cluster, its clients and the network between them. */
+
+import type { Random } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
+import { alterPartitionReassignments } from '@ottla/client/admin'
+import type { FaultyCluster } from './clusters.ts'
+import { PARTITIONS, type Party, TOPIC } from './party.ts'
+
+export interface Scene {
+  readonly cluster: FaultyCluster
+  readonly random: Random
+  readonly party: Party
+}
+
+interface Fault {
+  readonly name: string
+  readonly act: (scene: Scene) => Promise<void>
+}
+
+/** Longer than a broker's session, so another one leads. */
+const STOPPED_MS = 12_000
+const STOPPED_SHORTLY_MS = 2_000
+const UNSTEADY_MS = 5_000
+const MEMBERS_MAX = 4
+
+export const FAULTS: readonly Fault[] = [
+  {
+    name: 'a broker is killed',
+    act: async ({ cluster, random }) => await cluster.kill(oneOf(cluster.mortalIds, random)),
+  },
+  { name: 'a broker stands still', act: async (scene) => await standStill(scene, STOPPED_MS) },
+  { name: 'a broker stands still for a moment', act: async (scene) => await standStill(scene, STOPPED_SHORTLY_MS) },
+  { name: 'partitions move', act: movePartitions },
+  {
+    name: 'connections are cut',
+    act: async ({ party }) => {
+      for (const network of party.networks) network.cutOneIn = 30
+      await systemTimers.sleep(UNSTEADY_MS)
+      for (const network of party.networks) network.heal()
+    },
+  },
+  {
+    name: 'connections are slow',
+    act: async ({ party, random }) => {
+      for (const network of party.networks) network.delayMs = random.below(300)
+      await systemTimers.sleep(UNSTEADY_MS)
+      for (const network of party.networks) network.heal()
+    },
+  },
+  {
+    name: 'a member joins or leaves',
+    act: async ({ party, random }) => {
+      const joins = party.size < 2 || (party.size < MEMBERS_MAX && random.below(2) === 0)
+      await (joins ? party.join() : party.leave())
+    },
+  },
+]
+
+async function standStill({ cluster, random }: Scene, forMs: number): Promise<void> {
+  const id = oneOf(cluster.brokerIds, random)
+  cluster.signal(id, 'SIGSTOP')
+  await systemTimers.sleep(forMs)
+  cluster.signal(id, 'SIGCONT')
+}
+
+/** Each partition gets its replicas in another order, so other brokers lead. One partition has a replica less for a while. */
+async function movePartitions({ cluster, random, party }: Scene): Promise<void> {
+  const ids = cluster.brokerIds
+  const moves = Array.from({ length: PARTITIONS }, (_, partition) => {
+    const first = random.below(ids.length)
+    const replicas = [...ids.slice(first), ...ids.slice(0, first)]
+    return { topic: TOPIC, partition, replicas: partition === 0 ? replicas.slice(0, 2) : replicas }
+  })
+  // A broker may be away. Then the move is refused, or waits.
+  await alterPartitionReassignments(party.client, moves, { timeoutMs: 10_000 }).catch(() => {})
+}
+
+function oneOf<T>(all: readonly T[], random: Random): T {
+  return all[random.below(all.length)]!
+}

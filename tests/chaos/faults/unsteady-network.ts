@@ -1,0 +1,147 @@
+/**
+ * A network between a client and its brokers that is slow for a while, or cuts connections in the middle of a request or a reply.
+ * The client uses it in place of its own. Both directions use real sockets.
+ */
+
+import type { Random } from '@ottla/base'
+import {
+  type Connection,
+  type ConnectionHandlers,
+  type ConnectOptions,
+  type Listening,
+  type ListenOptions,
+  type Network,
+  NetworkError,
+  NodeNetwork,
+} from '@ottla/base/network'
+import { systemTimers } from '@ottla/base/time'
+
+export class UnsteadyNetwork implements Network {
+  readonly #network = new NodeNetwork()
+  readonly #random: Random
+  /** One piece of data in so many is cut in the middle, with its connection; 0 for none. */
+  cutOneIn = 0
+  /** How long each piece of data takes, in ms. */
+  delayMs = 0
+  cutCount = 0
+
+  constructor(random: Random) {
+    this.#random = random
+  }
+
+  heal(): void {
+    this.cutOneIn = 0
+    this.delayMs = 0
+  }
+
+  async listen(options: ListenOptions): Promise<Listening> {
+    return await this.#network.listen(options)
+  }
+
+  async connect(options: ConnectOptions): Promise<Connection> {
+    return new UnsteadyConnection(await this.#network.connect(options), this)
+  }
+
+  /** How many bytes of the piece pass before the connection ends; null if it does not end. */
+  cutAt(bytes: number): number | null {
+    if (this.cutOneIn === 0 || this.#random.below(this.cutOneIn) > 0) return null
+    this.cutCount++
+    return this.#random.below(bytes)
+  }
+}
+
+class UnsteadyConnection implements Connection {
+  readonly #connection: Connection
+  readonly #network: UnsteadyNetwork
+  #handlers: ConnectionHandlers | null = null
+  #isCut = false
+  #isPaused = false
+
+  constructor(connection: Connection, network: UnsteadyNetwork) {
+    this.#connection = connection
+    this.#network = network
+  }
+
+  get handlers(): ConnectionHandlers {
+    return this.#handlers!
+  }
+
+  set handlers(handlers: ConnectionHandlers) {
+    this.#handlers = handlers
+    this.#connection.handlers = {
+      onData: (bytes) => this.#onData(bytes),
+      onClose: (error) =>
+        handlers.onClose(this.#isCut ? new NetworkError('The connection was cut', 'ECONNRESET') : error),
+    }
+  }
+
+  #onData(bytes: Buffer): void {
+    if (this.#isCut) return
+    const at = this.#network.cutAt(bytes.length)
+    if (at === null) {
+      this.#handlers!.onData(bytes)
+      if (this.#network.delayMs > 0) this.#rest(this.#network.delayMs)
+      return
+    }
+    if (at > 0) this.#handlers!.onData(bytes.subarray(0, at))
+    this.#cut()
+  }
+
+  /** No further data for a while, so the broker's buffers fill up. */
+  #rest(delayMs: number): void {
+    this.#connection.pause()
+    systemTimers.after(delayMs, () => {
+      if (!this.#isPaused) this.#connection.resume()
+    })
+  }
+
+  #cut(): void {
+    this.#isCut = true
+    this.#connection.destroy()
+  }
+
+  write(parts: readonly Uint8Array[], written?: () => void): void {
+    const at = this.#network.cutAt(parts[0]!.length)
+    if (at === null) return this.#connection.write(parts, written)
+    this.#connection.write([parts[0]!.subarray(0, at)], written)
+    this.#cut()
+  }
+
+  get remoteAddress(): string {
+    return this.#connection.remoteAddress
+  }
+
+  get remotePort(): number {
+    return this.#connection.remotePort
+  }
+
+  get bufferedBytes(): number {
+    return this.#connection.bufferedBytes
+  }
+
+  get takenBytes(): number {
+    return this.#connection.takenBytes
+  }
+
+  pause(): void {
+    this.#isPaused = true
+    this.#connection.pause()
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.#connection.resume()
+  }
+
+  end(): void {
+    this.#connection.end()
+  }
+
+  destroy(): void {
+    this.#connection.destroy()
+  }
+
+  reset(): void {
+    this.#connection.reset()
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * A reassignment plan is executed while the cluster changes. The brokers run in this process, and the tests make the
+ * plans.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { fakeStreams } from '@ottla/cli/testing/cli-fixture.ts'
+import { Execution, type Move, planBalance, readCluster, runCommand, Throttle } from '@ottla/cli/testing/internals.ts'
+import { type Client, openClient } from '@ottla/client'
+import {
+  alterPartitionReassignments,
+  createTopics,
+  deleteTopics,
+  describeCluster,
+  describeConfigs,
+} from '@ottla/client/admin'
+import type { BrokerConnection } from '@ottla/client/connection'
+import { ConnectionClosedError } from '@ottla/client/errors'
+import { HASTY } from '../../support/instant-timers.ts'
+
+const { signal } = new AbortController()
+
+const ignore = (): void => {}
+const SILENT = {
+  isOfUser: false,
+  onProgress: ignore,
+  onLeftoverThrottle: ignore,
+  onTrouble: ignore,
+  onThrottleLeft: ignore,
+}
+
+/** Three brokers. The only partition of each topic is on the first one. */
+async function world(topics: readonly string[]) {
+  const stack = new AsyncDisposableStack()
+  const cluster = stack.use(await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 }))
+  const connect = async () => await openClient({ bootstrap: cluster.bootstrap, ports: { timers: HASTY } })
+  const client = stack.use(await connect())
+  await createTopics(
+    client,
+    topics.map((name) => ({ name, assignments: [[1]] })),
+  )
+  const stopThird = async (): Promise<void> => {
+    await cluster.brokers[2]![Symbol.asyncDispose]()
+    while ((await describeCluster(client)).brokers.length > 2) await new Promise((resolve) => setImmediate(resolve))
+  }
+  return { client, connect, stopThird, [Symbol.asyncDispose]: () => stack.disposeAsync() }
+}
+
+function moveTo(broker: number, topic: string): Move {
+  return { topic, partition: 0, from: [1], to: [broker], bytes: 0 }
+}
+
+async function execution(
+  client: Client,
+  moves: readonly Move[],
+  bytesPerSecond: number | null = null,
+): Promise<Execution> {
+  const snapshot = await readCluster(client, { signal })
+  const plan = { ...planBalance(snapshot.state), moves }
+  return new Execution(client, { snapshot, plan }, { ...SILENT, signal, bytesPerSecond })
+}
+
+async function replicasOf(client: Client): Promise<Record<string, readonly number[]>> {
+  const { state } = await readCluster(client, { signal })
+  return Object.fromEntries(state.partitions.map(({ topic, replicas }) => [topic, replicas]))
+}
+
+test('a move of an outdated plan is skipped: a raised replication factor stays, a deleted topic is no error', {
+  timeout: 30_000,
+}, async () => {
+  await using it = await world(['deleted', 'raised', 'same'])
+  const stale = await execution(
+    it.client,
+    ['deleted', 'raised', 'same'].map((topic) => moveTo(2, topic)),
+  )
+  await deleteTopics(it.client, ['deleted'])
+  await alterPartitionReassignments(it.client, [{ topic: 'raised', partition: 0, replicas: [1, 3] }])
+  assert.deepEqual(await stale.run(), [])
+  assert.deepEqual(await replicasOf(it.client), { raised: [1, 3], same: [2] })
+  assert.deepEqual([stale.progress.movesDone, stale.progress.moves], [1, 1])
+})
+
+test('if the remaining moves wait for a missing broker, the run does the others and fails with its id', {
+  timeout: 30_000,
+}, async () => {
+  await using it = await world(['to-the-living', 'to-the-gone'])
+  const running = await execution(it.client, [moveTo(2, 'to-the-living'), moveTo(3, 'to-the-gone')])
+  await it.stopThird()
+  await assert.rejects(running.run(), /moves wait for brokers that are not running: 3\n/)
+  assert.deepEqual([running.progress.movesDone, running.runningMoves], [1, 1])
+})
+
+test('the run also fails if a move waits for a missing broker that keeps its replica', {
+  timeout: 30_000,
+}, async () => {
+  await using it = await world([])
+  await createTopics(it.client, [{ name: 'kept-by-the-gone', assignments: [[1, 3]] }])
+  const move = { topic: 'kept-by-the-gone', partition: 0, from: [1, 3], to: [2, 3], bytes: 0 }
+  const running = await execution(it.client, [move])
+  await it.stopThird()
+  await assert.rejects(running.run(), /moves wait for brokers that are not running: 3\n/)
+})
+
+test('a move that is cancelled meanwhile does not count as done, and no further move starts', {
+  timeout: 30_000,
+}, async () => {
+  await using it = await world(['cancelled'])
+  const running = await execution(it.client, [moveTo(3, 'cancelled')])
+  await it.stopThird()
+  const ended = assert.rejects(running.run(), /moves were cancelled, or replaced by another reassignment: cancelled-0/)
+  const cancel = async () =>
+    await alterPartitionReassignments(it.client, [{ topic: 'cancelled', partition: 0, replicas: null }])
+  // Until the run has started the move, there is nothing to cancel.
+  while ((await cancel())[0]!.error !== null);
+  await ended
+  assert.equal(running.progress.movesDone, 0)
+})
+
+test('a run goes on after lost answers and failed connections, and leaves no throttle behind', {
+  timeout: 60_000,
+}, async () => {
+  await using it = await world(['one', 'two'])
+  const { connections } = it.client
+  const { any, to } = connections
+  let calls = 0
+  /** One of seven requests is not sent, or its answer is lost. */
+  const unsteady = (connect: typeof any | typeof to) =>
+    async function (this: typeof connections, ...args: unknown[]): Promise<BrokerConnection> {
+      const call = calls++ % 14
+      if (call === 6) throw new ConnectionClosedError('Cannot connect')
+      const connection = await (connect as (...values: unknown[]) => Promise<BrokerConnection>).apply(this, args)
+      if (call !== 13) return connection
+      const request = async (...values: unknown[]): Promise<never> => {
+        await (connection.request as (...given: unknown[]) => Promise<unknown>)(...values)
+        throw new ConnectionClosedError('The answer is lost')
+      }
+      return new Proxy(connection, {
+        get: (target, name) => (name === 'request' ? request : Reflect.get(target, name)),
+      })
+    }
+  const moves = [moveTo(2, 'one'), { ...moveTo(3, 'two'), bytes: 1000 }]
+  const running = await execution(it.client, moves, 1_000_000)
+  Object.assign(connections, { any: unsteady(any), to: unsteady(to) })
+  assert.deepEqual(await running.run(), [])
+  Object.assign(connections, { any, to })
+  assert.deepEqual(await replicasOf(it.client), { one: [2], two: [3] })
+  const resources = [
+    ...['1', '2', '3'].map((name) => ({ type: 'broker', name }) as const),
+    { type: 'topic', name: 'two' } as const,
+  ]
+  const described = await describeConfigs(it.client, resources)
+  const left = described.flatMap(({ entries }) =>
+    entries.filter(({ name, source }) => /throttled/.test(name) && /topic|dynamic/.test(source)),
+  )
+  assert.deepEqual([left, running.isThrottled], [[], false])
+})
+
+test('a broker that joined after the plan does not end the run', { timeout: 30_000 }, async () => {
+  await using it = await world(['moved'])
+  const { state, running } = await readCluster(it.client, { signal })
+  const brokers = state.brokers.filter(({ id }) => id !== 3)
+  const { connections } = it.client
+  connections.setBrokers(new Map([...connections.brokers].filter(([id]) => id !== 3)))
+  const work = {
+    snapshot: { state: { ...state, brokers }, running },
+    plan: { ...planBalance(state), moves: [moveTo(2, 'moved')] },
+  }
+  const options = { ...SILENT, signal, bytesPerSecond: 1_000_000 }
+  assert.deepEqual(await new Execution(it.client, work, options).run(), [])
+})
+
+test('the throttle is removed from the running brokers if one broker is missing', { timeout: 30_000 }, async () => {
+  await using it = await world([])
+  const names = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate']
+  const resources = ['1', '2'].map((name) => ({ type: 'broker', name }) as const)
+  const rates = async () =>
+    (await describeConfigs(it.client, resources, { names })).flatMap(({ entries }) => entries.map(({ value }) => value))
+  const throttle = new Throttle(it.client)
+  await throttle.setRates([1, 2, 3], 1000)
+  assert.deepEqual(await rates(), ['1000', '1000', '1000', '1000'])
+  await it.stopThird()
+  assert.deepEqual(await throttle.removeAll(), [3])
+  assert.deepEqual(await rates(), [])
+})
+
+/** Runs a command. It continues after each output when `onOutput` has resolved. */
+async function run(connect: () => Promise<Client>, args: readonly string[], onOutput: () => Promise<void>) {
+  let said = ''
+  const writeError = (text: string): void => {
+    said += text
+  }
+  const streams = fakeStreams({ write: onOutput, writeError })
+  const context = { streams, clock: systemClock, disk: new MemoryDisk(), signal, openClient: connect }
+  return { exitCode: await runCommand(args, context), said }
+}
+
+test('a broker can be drained if internal topics have a replica on every broker', { timeout: 30_000 }, async () => {
+  await using it = await world([])
+  await createTopics(it.client, [
+    { name: '__consumer_offsets', assignments: [[3, 1, 2]] },
+    { name: 'moved', assignments: [[3]] },
+  ])
+  const { exitCode, said } = await run(it.connect, ['cluster', 'drain', '3', '--execute'], async () => {})
+  assert.equal(exitCode, 0, said)
+  const { moved, __consumer_offsets: offsets } = await replicasOf(it.client)
+  assert.equal(moved!.includes(3), false)
+  assert.equal(offsets!.length, 3)
+})
+
+test('draining fails if the broker still gets new partitions in the last round', {
+  timeout: 30_000,
+}, async () => {
+  await using it = await world(['first'])
+  let topics = 0
+  const { exitCode, said } = await run(it.connect, ['cluster', 'drain', '1', '--execute'], async () => {
+    await createTopics(it.client, [{ name: `later-${topics++}`, assignments: [[1]] }])
+  })
+  assert.equal(exitCode, 1)
+  assert.match(said, /Broker 1 still has replicas of [1-9]\d* partitions.*ottla cluster drain 1 --execute/)
+})

@@ -1,0 +1,87 @@
+/** A cluster grows and shrinks under load, with the commands that users run. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { planBalance, readCluster } from '@ottla/cli/testing/internals.ts'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, describeConfigs, listPartitionReassignments } from '@ottla/client/admin'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { needs } from '../../support/debian.ts'
+import { EtcdMember } from '../../support/etcd-process.ts'
+import { OTTLA, succeed } from '../../support/processes.ts'
+import { BrokerCluster } from '../etcd/broker-cluster.ts'
+import { SpreadLoad } from './spread-load.ts'
+
+const options = { ...(await needs('etcd-server')), timeout: 120_000 }
+const TOPIC = 'growing'
+const PARTITIONS = 6
+const { signal } = new AbortController()
+
+async function loadsOf(client: Client) {
+  const { state, running } = await readCluster(client, { signal })
+  assert.deepEqual(running, [])
+  return planBalance(state).before.map(({ broker, replicas, leaders }) => [broker, replicas, leaders])
+}
+
+async function assertThrottled(client: Client, brokers: readonly number[], isThrottled: boolean): Promise<void> {
+  const resources = [
+    { type: 'topic', name: TOPIC } as const,
+    ...brokers.map((id) => ({ type: 'broker', name: String(id) }) as const),
+  ]
+  for (const { entries } of await describeConfigs(client, resources)) {
+    const own = entries.filter(({ name, source }) => name.includes('throttled') && source !== 'default')
+    assert.equal(own.length > 0, isThrottled, JSON.stringify(own))
+  }
+}
+
+/** Interrupts `balance` while throttled moves are running. Resolves with its standard error. */
+async function interruptedBalance(client: Client, bootstrap: string): Promise<string> {
+  const args = ['cluster', 'balance', '--execute', '--throttle', '10', '--bootstrap', bootstrap]
+  const child = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: 30_000 })
+  const said = text(child.stderr)
+  await waitUntil('moves are under way', async () => {
+    const running = await listPartitionReassignments(client)
+    return running.length > 0 ? { found: true } : { missing: 'none has begun' }
+  })
+  child.kill('SIGINT')
+  return await said
+}
+
+test(
+  'a new broker gets its share, another is drained, and producers and consumers do not notice',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    await using cluster = await BrokerCluster.start({ store: () => `etcd://${etcd.address}/growth`, brokers: 2 })
+    const { bootstrap } = cluster
+    const ottla = async (...args: string[]) =>
+      (await succeed(OTTLA, ['cluster', ...args, '--bootstrap', bootstrap])).output.toString()
+    await using client = await openClient({ bootstrap })
+    const assignments = Array.from({ length: PARTITIONS }, (_, i) => (i % 2 === 0 ? [1, 2] : [2, 1]))
+    const [created] = await createTopics(client, [
+      { name: TOPIC, assignments, configs: { 'min.insync.replicas': '2' } },
+    ])
+    assert.equal(created?.error, null)
+    await using load = new SpreadLoad(client, { topic: TOPIC, partitions: PARTITIONS, recordBytes: 2000, pauseMs: 40 })
+    await load.more(25)
+    await cluster.add(3)
+    assert.match(await ottla('plan'), /moves, .* to copy/)
+    assert.match(await interruptedBalance(client, bootstrap), /continue in the cluster, and their throttle stays/)
+    await assertThrottled(client, [1, 2], true)
+    assert.match(await ottla('balance', '--execute', '--throttle', '1MB'), /moves are done/)
+    for (const [, replicas, leaders] of await loadsOf(client)) assert.deepEqual([replicas, leaders], [4, 2])
+    await assertThrottled(client, [1, 2, 3], false)
+    await load.more(20)
+    await ottla('drain', '1', '--execute', '--throttle', '1MB')
+    assert.deepEqual(await loadsOf(client), [
+      [1, 0, 0],
+      [2, 6, 3],
+      [3, 6, 3],
+    ])
+    assert.equal((await cluster.broker(1).stop()).exitCode, 0)
+    await load.more(20)
+    await load.stop()
+    assert.deepEqual(load.read, load.acknowledged)
+  },
+)

@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { readCluster } from '@ottla/cli/testing/internals.ts'
+import { fakeCluster, metadataAnswer, settled } from '@ottla/client/testing/fake-broker.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
+import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+
+const { signal } = new AbortController()
+const SESSION_MS = 9000
+
+/**
+ * Nothing listens at the address of the second broker. The cluster lists this broker until its session ends, which may
+ * be never.
+ */
+async function world(sessionMs: number) {
+  const { time, broker, open } = await fakeCluster()
+  const listed = () => [1, 2].filter((id) => id === 1 || time.monotonicMs() < sessionMs)
+  const hostOf = (id: number) => ({ host: id === 1 ? 'broker' : 'dead', port: 9092 })
+  broker.on(Metadata, () => ({
+    ...metadataAnswer({ names: ['t'], partitions: 1 }),
+    brokers: listed().map((nodeId) => ({ nodeId, ...hostOf(nodeId) })),
+  }))
+  broker.on(DescribeCluster, () => ({
+    errorCode: 0,
+    clusterId: 'c',
+    controllerId: 1,
+    brokers: listed().map((brokerId) => ({ brokerId, ...hostOf(brokerId) })),
+  }))
+  broker.on(ListPartitionReassignments, () => ({ errorCode: 0, topics: [] }))
+  broker.on(DescribeLogDirs, () => ({ results: [] }))
+  return { time, client: await open() }
+}
+
+test('the cluster is read although a dead broker is still listed', async () => {
+  const { time, client } = await world(SESSION_MS)
+  const { state } = await settled(time, readCluster(client, { signal }), 60_000)
+  assert.deepEqual(state.brokers, [{ id: 1, rack: null, host: 'broker' }])
+})
+
+test('a broker that stays listed and cannot be reached is an error', async () => {
+  const { time, client } = await world(Number.POSITIVE_INFINITY)
+  await assert.rejects(settled(time, readCluster(client, { signal }), 60_000))
+})

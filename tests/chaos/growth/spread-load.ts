@@ -1,0 +1,88 @@
+/** A load on all partitions of a topic: one producer for each partition, a consumer, and the records that they saw. */
+import { systemTimers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+
+const PAUSE_MS = 5
+
+export interface SpreadLoadOptions {
+  readonly topic: string
+  readonly partitions: number
+  readonly recordBytes: number
+  /** Between two records of a partition. Default: 5. */
+  readonly pauseMs?: number
+}
+
+export class SpreadLoad implements AsyncDisposable {
+  /** By partition, in order. */
+  readonly acknowledged: string[][]
+  readonly read: string[][]
+  readonly #topic: string
+  readonly #padding: string
+  readonly #pauseMs: number
+  readonly #producer: Producer
+  readonly #stop = new AbortController()
+  readonly #producing: Promise<unknown>
+  readonly #consuming: Promise<void>
+  /** Until this is true, records in flight may still be acknowledged, and must then be read. */
+  #isProduced = false
+
+  constructor(client: Client, options: SpreadLoadOptions) {
+    this.#topic = options.topic
+    this.#padding = '.'.repeat(options.recordBytes)
+    this.#pauseMs = options.pauseMs ?? PAUSE_MS
+    this.acknowledged = Array.from({ length: options.partitions }, () => [])
+    this.read = Array.from({ length: options.partitions }, () => [])
+    this.#producer = new Producer(client, { acks: 'all' })
+    this.#producing = Promise.all(this.acknowledged.keys().map((partition) => this.#produce(partition)))
+    this.#consuming = this.#consume(client)
+    for (const one of [this.#producing, this.#consuming]) one.catch(() => {})
+  }
+
+  /** Resolves when this many more records are acknowledged in every partition. */
+  async more(count: number): Promise<void> {
+    const wanted = this.acknowledged.map(({ length }) => length + count)
+    await waitUntil('more acknowledgements', async () => {
+      const missing = this.acknowledged.filter(({ length }, i) => length < wanted[i]!).length
+      return missing === 0 ? { found: true } : { missing: `${missing} partitions have too few` }
+    })
+  }
+
+  /** Rejects if a record was refused, or if not every acknowledged record was read. */
+  async stop(): Promise<void> {
+    this.#stop.abort(new Error('The load ends'))
+    await this.#producing
+    this.#isProduced = true
+    await waitUntil('all is read', async () => {
+      const missing = this.acknowledged.filter(({ length }, i) => this.read[i]!.length < length).length
+      return missing === 0 ? { found: true } : { missing: `${missing} partitions are not read to their end` }
+    })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort(new Error('The load ends'))
+    await this.#producing.catch(() => {})
+    await this.#producer[Symbol.asyncDispose]()
+  }
+
+  async #produce(partition: number): Promise<void> {
+    const acknowledged = this.acknowledged[partition]!
+    for (let i = 0; !this.#stop.signal.aborted; i++) {
+      await this.#producer.send(this.#topic, { partition, value: `${i}${this.#padding}` })
+      acknowledged.push(`${i}`)
+      await systemTimers.sleep(this.#pauseMs)
+    }
+  }
+
+  async #consume(client: Client): Promise<void> {
+    const assignments = this.read.map((_, partition) => ({ topic: this.#topic, partition, from: 'beginning' }) as const)
+    await using consumer = await AssignedConsumer.open(client, { assignments })
+    for await (const { value, partition } of consumer.records()) {
+      this.read[partition]!.push(String(value).replace(/\.+$/, ''))
+      const isOver = this.#isProduced && this.acknowledged.every(({ length }, i) => this.read[i]!.length >= length)
+      if (isOver) return
+    }
+  }
+}

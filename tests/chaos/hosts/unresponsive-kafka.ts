@@ -1,0 +1,59 @@
+/**
+ * How long librdkafka and kafkajs wait for a leader of Apache Kafka that says nothing any more, for comparison with
+ * run.ts: `npm run interop -- hosts-kafka`. Three of its brokers on this machine, the first of them also the
+ * controller; the second leads, and stands still for longer than a client waits. Needs java, and mvn once.
+ */
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { ApacheKafka } from '../../support/apache-kafka.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
+import { longestGapMs } from './tally.ts'
+
+/** Longer than librdkafka's `socket.timeout.ms`. */
+const PAUSE_MS = 75_000
+const RESUME_MS_MAX = 120_000
+const FLOWING_MS = 1_000
+const LEADER = 2
+
+await using stack = new AsyncDisposableStack()
+const first = await start(1, null)
+const brokers = [first, await start(LEADER, first.controllerPort), await start(3, first.controllerPort)]
+const bootstrap = brokers.map((broker) => broker.bootstrap).join(',')
+const client = stack.use(await openClient({ bootstrap }))
+const clients: SteadyClient[] = []
+for (const kind of STEADY_KINDS) {
+  const topic = `of-${kind.name}`
+  const [made] = await createTopics(client, [{ name: topic, assignments: [[LEADER, 3, 1]] }])
+  if (made!.error !== null) throw made!.error
+  clients.push(stack.use(new SteadyClient(kind, { bootstrap, topic, partitions: 1 })))
+}
+await flowing()
+const fromMs = systemClock.wallMs()
+brokers[1]!.signal('SIGSTOP')
+await systemTimers.sleep(PAUSE_MS)
+brokers[1]!.signal('SIGCONT')
+await flowing()
+const untilMs = systemClock.wallMs()
+for (const { kind, acked } of clients) {
+  const times = acked.map(({ atMs }) => atMs)
+  process.stdout.write(`${kind.name}: ${longestGapMs(times, { fromMs, untilMs })} ms without an acknowledgement\n`)
+}
+
+async function start(id: number, controllerPort: number | null): Promise<ApacheKafka> {
+  const { path } = stack.use(new TempDirectory(`kafka-${id}`))
+  const settings = { 'node.id': String(id), 'offsets.topic.replication.factor': '3' }
+  const ofOther = controllerPort === null ? {} : { controller: { id: 1, port: controllerPort } }
+  return stack.use(await ApacheKafka.start({ directory: path, settings, ...ofOther }))
+}
+
+async function flowing(): Promise<void> {
+  const isFlowing = ({ acked }: SteadyClient) => (acked.at(-1)?.atMs ?? 0) > systemClock.wallMs() - FLOWING_MS
+  await waitUntil(
+    'acknowledgements to everybody',
+    async () => (clients.every(isFlowing) ? { found: true } : { missing: 'some' }),
+    RESUME_MS_MAX,
+  )
+}

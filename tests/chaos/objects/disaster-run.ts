@@ -1,0 +1,98 @@
+/**
+ * By hand: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED names its binary). kcat reads
+ * the records. Usage: `npm run interop -- disaster`.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'
+import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { needs } from '../../support/debian.ts'
+import { freePorts, startEtcd } from '../../support/etcd-process.ts'
+import { succeed } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { BrokerCluster } from '../etcd/broker-cluster.ts'
+import { recoverFromDisaster } from './disaster.ts'
+
+const credentials = { accessKeyId: 'ottla', secretAccessKey: 'ottla-secret' }
+const BUCKET = 'ottla-test'
+const SERVICES = ['master', 'volume', 'filer', 's3']
+
+const { skip } = await needs('etcd-server', 'kcat')
+if (skip !== undefined) throw new Error(skip)
+useVariables({
+  AWS_ACCESS_KEY_ID: credentials.accessKeyId,
+  AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
+})
+
+using directory = new TempDirectory('seaweed')
+const keys = { accessKey: credentials.accessKeyId, secretKey: credentials.secretAccessKey }
+const identities = [{ name: 'ottla', credentials: [keys], actions: ['Admin', 'Read', 'Write', 'List'] }]
+writeFileSync(directory.of('s3.json'), JSON.stringify({ identities }))
+const ports = await freePorts(2 * SERVICES.length)
+const endpoint = `http://127.0.0.1:${ports[SERVICES.indexOf('s3')]}`
+const server = spawn(
+  process.env['WEED'] ?? 'weed',
+  [
+    ...['server', `-dir=${directory.path}`, '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false'],
+    ...[
+      '-master.volumeSizeLimitMB=256',
+      '-volume.max=40',
+      '-s3',
+      '-s3.port.iceberg=0',
+      `-s3.config=${directory.of('s3.json')}`,
+    ],
+    ...SERVICES.flatMap((name, at) => [
+      `-${name}.port=${ports[at]}`,
+      `-${name}.port.grpc=${ports[SERVICES.length + at]}`,
+    ]),
+  ],
+  { stdio: 'ignore', cwd: directory.path },
+)
+await once(server, 'spawn')
+const ended = once(server, 'exit')
+const s3 = new S3Client({ endpoint, region: 'us-east-1', forcePathStyle: true, credentials })
+try {
+  await waitUntil('the bucket', () =>
+    s3.send(new CreateBucketCommand({ Bucket: BUCKET })).then(
+      () => ({ found: true }),
+      (error: Error) => ({ missing: error.message }),
+    ),
+  )
+  await recoverFromDisaster({
+    store: `s3://${BUCKET}/production?endpoint=${endpoint}`,
+    replicas: 3,
+    lostAfter: 'stated time',
+    async start(settings) {
+      await using parts = new AsyncDisposableStack()
+      const { members } = parts.use(await startEtcd(1))
+      const store = (): string => `etcd://${members[0]!.address}`
+      const { bootstrap } = parts.use(await BrokerCluster.start({ brokers: 3, store, settings }))
+      const owned = parts.move()
+      return { bootstrap, [Symbol.asyncDispose]: () => owned.disposeAsync() }
+    },
+    async read(bootstrap, { topic, partition }) {
+      const place = ['-b', bootstrap, '-t', topic, '-p', `${partition}`, '-o', 'beginning']
+      const { output } = await succeed('kcat', [
+        '-C',
+        ...place,
+        '-e',
+        '-q',
+        '-X',
+        'isolation.level=read_committed',
+        '-f',
+        '%o %s\\n',
+      ])
+      return `${output}`
+        .split('\n')
+        .slice(0, -1)
+        .map((line) => line.trimEnd())
+    },
+    say: (text) => void process.stdout.write(`${text}\n`),
+  })
+} finally {
+  s3.destroy()
+  server.kill('SIGKILL')
+  await ended
+}

@@ -1,0 +1,71 @@
+/**
+ * Runs the tests that each object store must pass on a bucket of a real server: versitygw, which keeps the objects in a directory. It is built
+ * with `go install github.com/versity/versitygw/cmd/versitygw@v1.8.0`. Usage: `npm run interop -- s3`.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
+import { after, test } from 'node:test'
+import { S3ObjectStore } from '@ottla/base/objects/s3'
+import { objectContract } from '@ottla/base/testing/object-contract.ts'
+import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
+import { systemTimers } from '@ottla/base/time'
+import { freePorts } from '../../support/etcd-process.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { readBackAfterKill } from '../../support/tiered-records.ts'
+
+const ACCOUNT = { access: 'ottla', secret: 'ottla-secret' }
+const BUCKET = 'ottla-test'
+const START_MS_MAX = 10_000
+
+useVariables({ AWS_ACCESS_KEY_ID: ACCOUNT.access, AWS_SECRET_ACCESS_KEY: ACCOUNT.secret })
+const directory = new TempDirectory('objects')
+mkdirSync(directory.of(BUCKET))
+const [port] = await freePorts(1)
+const endpoint = `http://127.0.0.1:${port}`
+const server = spawn(
+  process.env['VERSITYGW'] ?? 'versitygw',
+  ['--port', `127.0.0.1:${port}`, '--access', ACCOUNT.access, '--secret', ACCOUNT.secret, 'posix', directory.path],
+  { stdio: ['ignore', 'ignore', 'inherit'] },
+)
+after(async () => {
+  const ended = once(server, 'exit')
+  server.kill()
+  await ended
+})
+
+let stores = 0
+
+async function open(): Promise<S3ObjectStore> {
+  return await S3ObjectStore.open({
+    bucket: BUCKET,
+    prefix: `store-${++stores}/`,
+    region: null,
+    endpoint,
+    pathStyle: true,
+    encryption: null,
+    authorities: null,
+    silenceMsMax: 10_000,
+  })
+}
+
+for (let waitedMs = 0; ; waitedMs += 100) {
+  try {
+    await using store = await open()
+    await store.list('')
+    break
+  } catch (error) {
+    if (waitedMs >= START_MS_MAX) throw error
+    await systemTimers.sleep(100)
+  }
+}
+
+objectContract('S3ObjectStore on versitygw', async (t) => {
+  const store = await open()
+  t.after(() => store[Symbol.asyncDispose]())
+  return store
+})
+
+test('records leave the disk of a broker for a bucket, and come back from there after kill -9', async () => {
+  await readBackAfterKill(`s3://${BUCKET}/tiered?endpoint=${endpoint}&region=us-east-1`)
+})

@@ -1,0 +1,82 @@
+/**
+ * Owns the files of a secured cluster: certificates, the trusted ones, settings and the first user. Each broker and the etcd have a
+ * certificate of their own, and all share the file of the trusted ones. So certificates and settings are exchanged as an operator does
+ * it: by other content in the same places.
+ */
+import { readFileSync } from 'node:fs'
+import type { CertificateAuthority, CertifiedKey } from '../../support/certificates.ts'
+import { storeSettings, writeKeyStore } from '../../support/secured-broker.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+export const ADMIN = { username: 'admin', password: 'admin-secret' }
+export const MECHANISM = 'SCRAM-SHA-256'
+
+export const read = (path: string): string => readFileSync(path, 'utf8')
+
+export class ClusterFiles implements Disposable {
+  readonly #directory = new TempDirectory('secured')
+  readonly #listeners: (id: number) => readonly string[]
+
+  constructor(listeners: (id: number) => readonly string[]) {
+    this.#listeners = listeners
+    this.#directory.write('admin.scram', [`${MECHANISM}=[name=${ADMIN.username},password=${ADMIN.password}]`])
+  }
+
+  /** The users that a new cluster has. */
+  get users(): string {
+    return this.#directory.of('admin.scram')
+  }
+
+  get trustStore(): string {
+    return this.#directory.of('trusted.pem')
+  }
+
+  /** `name` is `etcd` or `broker-ID`. */
+  keyOf(name: string): CertifiedKey {
+    return { cert: this.#directory.of(`${name}.pem`), key: this.#directory.of(`${name}.key`) }
+  }
+
+  /** Brokers notice the change by themselves, the etcd only at its next start. */
+  trust(authorities: readonly CertificateAuthority[]): void {
+    const certificates = authorities.map(({ cert }) => read(cert))
+    this.#directory.write('trusted.pem', certificates)
+  }
+
+  /** Writes a new certificate for the etcd, or for a broker, which serves on its listener and towards etcd. */
+  async certify(name: string, authority: CertificateAuthority): Promise<void> {
+    const made = await authority.certify(name)
+    this.#directory.write(`${name}.pem`, [read(made.cert)])
+    this.#directory.write(`${name}.key`, [read(made.key)])
+    writeKeyStore(this.#directory, name, made)
+  }
+
+  settingsOf(id: number): string {
+    return this.#directory.of(`broker-${id}.properties`)
+  }
+
+  /** Writes the settings for the next start of a broker. `more` may replace those of a secured broker. */
+  configure(id: number, more: readonly string[]): void {
+    const login = `username="${ADMIN.username}" password="${ADMIN.password}"`
+    this.#directory.write(`broker-${id}.properties`, [
+      `listeners=${this.#listeners(id).join(',')}`,
+      'security.inter.broker.protocol=SASL_SSL',
+      `sasl.enabled.mechanisms=${MECHANISM}`,
+      `sasl.mechanism.inter.broker.protocol=${MECHANISM}`,
+      `listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config=ScramLoginModule required ${login};`,
+      ...storeSettings({ keyStore: this.#directory.of(`broker-${id}.store`), trustStore: this.trustStore }),
+      'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      `super.users=User:${ADMIN.username}`,
+      'auto.create.topics.enable=false',
+      ...more,
+    ])
+  }
+
+  /** Writes another file, and returns its path. */
+  write(name: string, text: string): string {
+    return this.#directory.write(name, [text])
+  }
+
+  [Symbol.dispose](): void {
+    this.#directory[Symbol.dispose]()
+  }
+}

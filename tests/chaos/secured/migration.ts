@@ -1,0 +1,61 @@
+/**
+ * A cluster that becomes a secured one, by hand: `npm run interop -- secured-migration`. At first its brokers speak to each other
+ * without TLS and a login, and nothing controls access. Then, broker by broker, access control is switched on, and the brokers change
+ * to a listener with both. Clients write and read all the time, and each broker makes a topic after each restart of another one.
+ */
+
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { CertificateAuthority } from '../../support/certificates.ts'
+import { freePorts } from '../../support/etcd-process.ts'
+import { BROKER_IDS, SecuredCluster } from './secured-cluster.ts'
+import { SteadyLoad } from './steady-load.ts'
+
+const say = (text: string): void => void process.stdout.write(`${text}\n`)
+
+using authority = await CertificateAuthority.make()
+const ports = await freePorts(BROKER_IDS.length)
+const inside = (id: number): string => `PLAINTEXT://127.0.0.1:${ports[id - 1]}`
+/** The clients may do everything, and nobody else: brokers must show what they are. */
+const CLIENTS = 'super.users=User:admin;User:ottla;User:librdkafka'
+const OPEN = ['security.inter.broker.protocol=PLAINTEXT', 'authorizer.class.name=', CLIENTS]
+const STEPS: readonly (readonly [string, readonly string[]])[] = [
+  ['access control is switched on', ['security.inter.broker.protocol=PLAINTEXT', CLIENTS]],
+  ['brokers log in to each other over TLS', [CLIENTS]],
+]
+
+await using cluster = await SecuredCluster.start(authority, [authority], { settings: OPEN, inside })
+await using client = await cluster.openClient([authority])
+await using load = await SteadyLoad.start(cluster, { client, trusted: [authority] })
+let topics = 0
+
+/** Requests for the controller go through each broker. */
+async function administrate(): Promise<void> {
+  for (const id of BROKER_IDS) {
+    await using one = await openClient({
+      ...cluster.login([authority]),
+      bootstrap: cluster.brokers.broker(id).bootstrap,
+    })
+    const [made] = await createTopics(one, [{ name: `made-${topics++}`, partitions: 3, replicationFactor: 3 }])
+    if (made?.error != null) throw made.error
+  }
+}
+
+try {
+  for (const [name, settings] of STEPS) {
+    const gaps = await load.during(async () => {
+      for (const id of BROKER_IDS) {
+        await cluster.brokers.broker(id).stop()
+        cluster.files.configure(id, settings)
+        await cluster.brokers.restart(id)
+        await administrate()
+        await load.flows()
+      }
+    })
+    const told = Object.entries(gaps).map(([kind, ms]) => `${kind} ${ms} ms`)
+    say(`${name}: without an acknowledgement for ${told.join(', ')} at most`)
+  }
+  say(`all of ${await load.finish(client)} acknowledged records are there, once and in order`)
+} catch (error) {
+  throw new Error(`The brokers' logs are\n${cluster.brokers.logs}`, { cause: error })
+}

@@ -1,0 +1,84 @@
+/**
+ * A secured cluster under faults, by hand: `npm run interop -- secured`. Clients write to and read it all the time,
+ * while its brokers are killed and restarted, and while all certificates are exchanged for those of another authority. Prints the
+ * longest time without an acknowledgement for each step. Fails if an acknowledged record is lost, doubled or reordered.
+ */
+import assert from 'node:assert/strict'
+import { systemClock } from '@ottla/base/time'
+import { CertificateAuthority } from '../../support/certificates.ts'
+import { BROKER_IDS, SecuredCluster } from './secured-cluster.ts'
+import { SteadyLoad } from './steady-load.ts'
+
+const RELOADED = /uses the changed certificates from now on/
+
+const say = (text: string): void => void process.stdout.write(`${text}\n`)
+
+using old = await CertificateAuthority.make()
+using next = await CertificateAuthority.make()
+const both = [old, next]
+await using cluster = await SecuredCluster.start(old, [old])
+const { brokers, files } = cluster
+
+/** Stops each broker in order and starts it again, one after the other. */
+async function restartAll(): Promise<void> {
+  for (const id of BROKER_IDS) {
+    assert.equal((await brokers.broker(id).stop()).exitCode, 0, `broker ${id} stops`)
+    await brokers.restart(id)
+    await load.flows()
+  }
+}
+
+async function killAll(): Promise<void> {
+  for (const id of BROKER_IDS) {
+    await brokers.broker(id).kill()
+    await brokers.restart(id)
+    await load.flows()
+  }
+}
+
+/** Lets running brokers notice files that change. */
+async function reloaded(change: () => Promise<void> | void): Promise<void> {
+  const before = BROKER_IDS.map((id) => brokers.broker(id).logLines.length)
+  await change()
+  for (const [i, id] of BROKER_IDS.entries()) {
+    let from = before[i]!
+    for (let line = ''; !RELOADED.test(line); ) [line = ''] = await brokers.broker(id).logLinesFrom(from++, 1)
+  }
+}
+
+/** No broker is restarted: the etcd is, which learns only so whom to trust, and makes the brokers connect anew. */
+async function trustEverywhere(authorities: readonly CertificateAuthority[]): Promise<void> {
+  await reloaded(() => files.trust(authorities))
+  await cluster.restartEtcd()
+}
+
+async function certifyEverything(): Promise<void> {
+  await reloaded(async () => {
+    for (const id of BROKER_IDS) await files.certify(`broker-${id}`, next)
+  })
+  await files.certify('etcd', next)
+}
+
+const STEPS: readonly (readonly [string, () => Promise<void>])[] = [
+  ['each broker is killed by kill -9', killAll],
+  ['each broker is restarted', restartAll],
+  ['a second authority is trusted', () => trustEverywhere(both)],
+  ['all certificates are exchanged for those of the second authority', certifyEverything],
+  ['the first authority is not trusted any more', () => trustEverywhere([next])],
+]
+
+await using client = await cluster.openClient(both)
+await using load = await SteadyLoad.start(cluster, { client, trusted: both })
+try {
+  for (const [name, act] of STEPS) {
+    const startMs = systemClock.monotonicMs()
+    const gaps = Object.entries(await load.during(act)).map(([kind, ms]) => `${kind} ${ms} ms`)
+    const seconds = Math.round((systemClock.monotonicMs() - startMs) / 1000)
+    say(`${name} (${seconds} s): without an acknowledgement for ${gaps.join(', ')} at most`)
+  }
+  await using later = await cluster.openClient([next])
+  await assert.rejects(cluster.openClient([old]), /not trusted/)
+  say(`all of ${await load.finish(later)} acknowledged records are there, once and in order`)
+} catch (error) {
+  throw new Error(`The brokers' logs are\n${brokers.logs}`, { cause: error })
+}

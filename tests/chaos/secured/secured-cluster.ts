@@ -1,0 +1,122 @@
+/**
+ * Owns three brokers and an etcd that trust each other by certificates and log in with SCRAM. Everything has TLS: clients, brokers
+ * among themselves, and brokers towards the etcd, which wants a certificate. Access control is on.
+ */
+
+import { type Client, type ClientOptions, openClient } from '@ottla/client'
+import { createAcls, createTopics, setUserCredential } from '@ottla/client/admin'
+import type { CertificateAuthority } from '../../support/certificates.ts'
+import { EtcdMember, freePorts } from '../../support/etcd-process.ts'
+import { BrokerCluster } from '../etcd/broker-cluster.ts'
+import type { SteadyLogin } from '../hosts/steady-commands.ts'
+import { ADMIN, ClusterFiles, MECHANISM, read } from './cluster-files.ts'
+
+export const BROKER_IDS: readonly number[] = [1, 2, 3]
+
+export interface SecuredClusterOptions {
+  /** For each broker, instead of, or besides, the settings of a secured one. */
+  readonly settings?: readonly string[]
+  /** Another listener for each broker. */
+  readonly inside?: (id: number) => string
+}
+
+export class SecuredCluster implements AsyncDisposable {
+  readonly brokers: BrokerCluster
+  readonly files: ClusterFiles
+  readonly #etcd: EtcdMember
+  readonly #stack: AsyncDisposableStack
+
+  /** Resolves when all brokers serve. `trusted` are the authorities that all trust at first. */
+  static async start(
+    authority: CertificateAuthority,
+    trusted: readonly CertificateAuthority[],
+    { settings = [], inside }: SecuredClusterOptions = {},
+  ): Promise<SecuredCluster> {
+    await using stack = new AsyncDisposableStack()
+    const ports = await freePorts(BROKER_IDS.length)
+    const secured = (id: number): string => `SASL_SSL://127.0.0.1:${ports[id - 1]}`
+    const files = stack.use(new ClusterFiles((id) => [secured(id), ...(inside === undefined ? [] : [inside(id)])]))
+    files.trust(trusted)
+    await Promise.all(['etcd', ...BROKER_IDS.map((id) => `broker-${id}`)].map((name) => files.certify(name, authority)))
+    for (const id of BROKER_IDS) files.configure(id, settings)
+    const etcd = stack.use(await EtcdMember.start({ tls: { ...files.keyOf('etcd'), ca: files.trustStore } }))
+    const storeOf = (id: number): string => {
+      const { cert, key } = files.keyOf(`broker-${id}`)
+      return `etcds://${etcd.secureAddress}/secured?ca=${files.trustStore}&cert=${cert}&key=${key}`
+    }
+    const brokers = await BrokerCluster.start({
+      brokers: BROKER_IDS.length,
+      store: storeOf,
+      listen: () => null,
+      args: (id) => [files.settingsOf(id), '--add-scram', files.users],
+    })
+    stack.use(brokers)
+    return new SecuredCluster({ brokers, files, etcd, stack: stack.move() })
+  }
+
+  private constructor(parts: {
+    brokers: BrokerCluster
+    files: ClusterFiles
+    etcd: EtcdMember
+    stack: AsyncDisposableStack
+  }) {
+    this.brokers = parts.brokers
+    this.files = parts.files
+    this.#etcd = parts.etcd
+    this.#stack = parts.stack
+  }
+
+  get bootstrap(): string {
+    return this.brokers.bootstrap
+  }
+
+  async restartEtcd(): Promise<void> {
+    await this.#etcd.restart()
+  }
+
+  /** For a client that may do everything. */
+  login(authorities: readonly CertificateAuthority[]): Pick<ClientOptions, 'ssl' | 'sasl'> {
+    const ca = authorities.map(({ cert }) => read(cert)).join('')
+    return { ssl: { ca }, sasl: { mechanism: MECHANISM, ...ADMIN } }
+  }
+
+  async openClient(authorities: readonly CertificateAuthority[]): Promise<Client> {
+    return await openClient({ bootstrap: this.bootstrap, ...this.login(authorities) })
+  }
+
+  /** Makes a topic, and a user who may write and read it and nothing else. Returns the path of the user's login. */
+  async admit(
+    client: Client,
+    { user, topic, trusted }: { user: string; topic: string; trusted: readonly CertificateAuthority[] },
+  ): Promise<string> {
+    const replicas = [BROKER_IDS, [...BROKER_IDS.slice(1), BROKER_IDS[0]!]]
+    const configs = { 'min.insync.replicas': '2' }
+    for (const { error } of await createTopics(client, [{ name: topic, assignments: replicas, configs }])) {
+      if (error !== null) throw error
+    }
+    const password = `${user}-secret`
+    await setUserCredential(client, { user, password, mechanism: MECHANISM })
+    const rights = [
+      ['topic', topic, 'write'],
+      ['topic', topic, 'read'],
+      ['group', '*', 'read'],
+    ] as const
+    const who = { principal: `User:${user}`, host: '*', permission: 'allow', patternType: 'literal' } as const
+    const acls = rights.map(([resourceType, resourceName, operation]) => ({
+      ...who,
+      resourceType,
+      resourceName,
+      operation,
+    }))
+    for (const { error } of await createAcls(client, acls)) {
+      if (error !== null && !String(error).includes('SECURITY_DISABLED')) throw error
+    }
+    const ca = trusted.map(({ cert }) => read(cert)).join('')
+    const login: SteadyLogin = { ca, mechanism: MECHANISM, username: user, password }
+    return this.files.write(`${user}.json`, JSON.stringify(login))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack.disposeAsync()
+  }
+}

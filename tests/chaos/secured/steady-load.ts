@@ -1,0 +1,106 @@
+/**
+ * Owns clients that write to and read a secured cluster without a pause while something is done to it, and the account of what
+ * came of their records: ours, and librdkafka.
+ */
+import assert from 'node:assert/strict'
+import { systemClock } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import type { CertificateAuthority } from '../../support/certificates.ts'
+import { untilIsr } from '../etcd/broker-cluster.ts'
+import { storedIn } from '../hosts/result.ts'
+import { STEADY_KINDS, SteadyClient } from '../hosts/steady-client.ts'
+import { longestGapMs, skips, tallyOf, undelivered } from '../hosts/tally.ts'
+import { BROKER_IDS, type SecuredCluster } from './secured-cluster.ts'
+
+const PARTITIONS = [0, 1]
+/** A client whose last acknowledgement is older than this is not being acknowledged now. */
+const FLOWING_MS = 500
+
+export class SteadyLoad implements AsyncDisposable {
+  readonly #client: Client
+  readonly #clients: readonly SteadyClient[]
+
+  /** Resolves when the records of every client are acknowledged. `trusted` is what the clients trust from now on. */
+  static async start(
+    cluster: SecuredCluster,
+    { client, trusted }: { client: Client; trusted: readonly CertificateAuthority[] },
+  ): Promise<SteadyLoad> {
+    await using starting = new AsyncDisposableStack()
+    const clients: SteadyClient[] = []
+    for (const kind of STEADY_KINDS.filter(({ readsAssigned }) => readsAssigned)) {
+      const topic = `of-${kind.name}`
+      const login = await cluster.admit(client, { user: kind.name, topic, trusted })
+      const place = { bootstrap: cluster.bootstrap, topic, partitions: PARTITIONS.length }
+      clients.push(starting.use(new SteadyClient(kind, { ...place, login })))
+    }
+    const load = new SteadyLoad(client, clients)
+    await load.flows()
+    // From now on the load ends them.
+    starting.move()
+    return load
+  }
+
+  private constructor(client: Client, clients: readonly SteadyClient[]) {
+    this.#client = client
+    this.#clients = clients
+  }
+
+  /** Resolves when every partition is in sync, and is written to. */
+  async flows(): Promise<void> {
+    for (const { topic } of this.#clients) await untilIsr(this.#client, topic, BROKER_IDS)
+    await waitUntil('acknowledgements to every client in every partition', async () => {
+      const sinceMs = systemClock.wallMs() - FLOWING_MS
+      const missing = this.#clients.flatMap(({ topic, acked, failures }) =>
+        PARTITIONS.filter((index) => !acked.some(({ partition, atMs }) => partition === index && atMs >= sinceMs)).map(
+          (index) => `${topic}-${index} (${failures.slice(-2).join('; ')})`,
+        ),
+      )
+      return missing.length === 0 ? { found: true } : { missing: missing.join(', ') }
+    })
+  }
+
+  /** Does something to the cluster. Returns the longest time without an acknowledgement, by client. */
+  async during(act: () => Promise<void>): Promise<Record<string, number>> {
+    const fromMs = systemClock.wallMs()
+    await act()
+    await this.flows()
+    const untilMs = systemClock.wallMs()
+    const gapOf = ({ acked }: SteadyClient, index: number): number => {
+      const times = acked.filter(({ partition }) => partition === index).map(({ atMs }) => atMs)
+      return longestGapMs(times, { fromMs, untilMs })
+    }
+    const gaps = this.#clients.map((one) => [one.kind.name, Math.max(...PARTITIONS.map((index) => gapOf(one, index)))])
+    return Object.fromEntries(gaps)
+  }
+
+  /** Ends the producers. Fails if an acknowledged record is lost, doubled, misplaced or was not read. Returns their number. */
+  async finish(client: Client): Promise<number> {
+    await Promise.all(this.#clients.map((one) => one.finish()))
+    for (const one of this.#clients) {
+      assert.deepEqual(one.failures, [], `${one.kind.name} had no failure`)
+      for (const partition of PARTITIONS) await checkPartition(client, { one, partition })
+    }
+    return this.#clients.reduce((sum, { acked }) => sum + acked.length, 0)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#clients.map((one) => one[Symbol.asyncDispose]()))
+  }
+}
+
+async function checkPartition(
+  client: Client,
+  { one, partition }: { one: SteadyClient; partition: number },
+): Promise<void> {
+  const place = { topic: one.topic, partition }
+  const stored = await storedIn(client, place)
+  const acked = one.acked.filter((seen) => seen.partition === partition)
+  const read = () => one.read.filter((seen) => seen.partition === partition)
+  await waitUntil(`the reader of ${one.topic}-${partition} at its end`, async () => {
+    const left = undelivered(stored, read())
+    return left === 0 ? { found: true } : { missing: `${left} records are unread` }
+  })
+  const tally = { ...tallyOf({ acked, stored, delivered: read() }), skipped: skips(read()) }
+  assert.deepEqual(tally, { lost: 0, twice: 0, reordered: 0, misplaced: 0, skipped: 0 }, JSON.stringify(place))
+}

@@ -1,0 +1,70 @@
+/** Random access control lists, and random questions about them: the same for Kafka's authorizer and ours. */
+import { seededRandom } from '@ottla/base'
+import { type AclOperation, AclRules, operationBit, type Requester } from '@ottla/broker/testing/internals.ts'
+import { ACL_OPERATIONS, ACL_RESOURCE_TYPES, type Acl, type AclResourceType } from '@ottla/protocol'
+
+export interface Question {
+  readonly client: Requester
+  readonly type: AclResourceType
+  /** Null: any resource of the type. Kafka asks so whether a client may write to a topic. */
+  readonly name: string | null
+  readonly operation: AclOperation
+}
+
+export interface Round {
+  readonly acls: readonly Acl[]
+  readonly superUsers: readonly string[]
+  readonly allowsUnlisted: boolean
+  readonly questions: readonly Question[]
+}
+
+const ROUNDS = 400
+const QUESTIONS = 12
+const ACLS_MAX = 6
+const TYPES = Object.keys(ACL_RESOURCE_TYPES) as readonly AclResourceType[]
+const OPERATIONS = Object.keys(ACL_OPERATIONS) as readonly Acl['operation'][]
+const ASKED = OPERATIONS.filter((name): name is AclOperation => name !== 'all')
+/** Some are prefixes of others. */
+const NAMES = ['*', 'a', 'ab', 'abc', 'b', 'a-', 'hardcode', 'hard', 'é', 'A']
+const USERS = ['User:ann', 'User:bob', 'Group:ann', 'User:', 'User:a:b', 'User:ANN']
+const ADDRESSES = ['10.0.0.1', '10.0.0.2', '127.0.0.1']
+const SUPER_USERS = [[], ['User:root'], ['User:bob', 'User:root']]
+
+export function rounds(): Round[] {
+  const random = seededRandom('authorizer')
+  const one = <T>(list: readonly T[]): T => list[random.below(list.length)]!
+  /** Most lists and questions are about the same few things, so that they meet. */
+  const often = <T>(few: readonly T[], all: readonly T[]): T => one(random.below(3) > 0 ? few : all)
+  const type = (): AclResourceType => often(['topic'], TYPES)
+  const acl = (): Acl => ({
+    resourceType: type(),
+    resourceName: one(NAMES),
+    patternType: one(['literal', 'prefixed'] as const),
+    principal: often(['User:ann', 'User:*'], USERS),
+    host: often(['*'], ADDRESSES),
+    operation: often(['read', 'write', 'describe', 'all', 'alterConfigs'], OPERATIONS),
+    permission: one(['allow', 'allow', 'deny'] as const),
+  })
+  const question = (): Question => {
+    const client = { principal: often(['User:ann'], USERS), address: one(ADDRESSES) }
+    if (random.below(4) === 0) return { client, type: 'topic', name: null, operation: 'write' }
+    const operation = often<AclOperation>(['read', 'write', 'describe', 'describeConfigs'], ASKED)
+    return { client, type: type(), name: one(NAMES), operation }
+  }
+  return Array.from({ length: ROUNDS }, () => ({
+    acls: Array.from({ length: random.below(ACLS_MAX + 1) }, acl),
+    superUsers: one(SUPER_USERS),
+    allowsUnlisted: random.below(2) === 0,
+    questions: Array.from({ length: QUESTIONS }, question),
+  }))
+}
+
+/** `1` for each question whose answer is yes, else `0`. */
+export function ownAnswers({ acls, superUsers, allowsUnlisted, questions }: Round): string {
+  const rules = new AclRules(acls, { superUsers: new Set(superUsers), allowsUnlisted })
+  const answers = questions.map(({ client, type, name, operation }) => {
+    if (name === null) return rules.allowsSomewhere(client, operation, type)
+    return (rules.allowed(client, type, name) & operationBit(operation)) !== 0
+  })
+  return answers.map(Number).join('')
+}

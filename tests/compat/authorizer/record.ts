@@ -1,0 +1,34 @@
+/** Records anew what Kafka's authorizer answers: `npm run interop -- authorizer-record`. Needs Java and, the first time, Maven. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { kafkaJars } from '../../support/apache-kafka.ts'
+import { succeed } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { rounds } from './questions.ts'
+
+/** TRANSACTIONAL_ID for transactionalId. */
+const inJava = (name: string): string => name.replace(/[A-Z]/g, '_$&').toUpperCase()
+
+const asked = rounds().map(({ acls, superUsers, allowsUnlisted, questions }) => ({
+  superUsers: superUsers.join(';'),
+  allowsUnlisted,
+  acls: acls.map(({ principal, host, ...acl }) => ({
+    principal,
+    host,
+    type: inJava(acl.resourceType),
+    name: acl.resourceName,
+    pattern: inJava(acl.patternType),
+    operation: inJava(acl.operation),
+    permission: inJava(acl.permission),
+  })),
+  questions: questions.map(({ client, type, name, operation }) => ({
+    ...client,
+    type: inJava(type),
+    name,
+    operation: inJava(operation),
+  })),
+}))
+using directory = new TempDirectory('authorizer')
+const file = directory.write('rounds.json', [JSON.stringify(asked)])
+const words = ['-Xmx256M', '-cp', join(await kafkaJars(), '*'), join(import.meta.dirname, 'Answers.java'), file]
+writeFileSync(new URL('answers.txt', import.meta.url), (await succeed('java', words)).output)

@@ -1,0 +1,68 @@
+/**
+ * Opens the console's pages in Debian's Chromium, for a broker in this process. Each page is of a new visitor. `problems` has what no
+ * page may do: errors, requests to another host, and what the content policy has stopped.
+ */
+
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import { serveAlone } from '@ottla/server/standalone'
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { CHROMIUM } from '../support/debian.ts'
+
+const WAIT_MS_MAX = 15_000
+
+export class ConsoleBrowser implements AsyncDisposable {
+  readonly client: Client
+  readonly origin: string
+  readonly problems: string[] = []
+  readonly #browser: Browser
+  readonly #stack: AsyncDisposableStack
+
+  private constructor(parts: { client: Client; port: number; browser: Browser; stack: AsyncDisposableStack }) {
+    this.client = parts.client
+    this.origin = `http://127.0.0.1:${parts.port}`
+    this.#browser = parts.browser
+    this.#stack = parts.stack
+  }
+
+  static async start(): Promise<ConsoleBrowser> {
+    await using stack = new AsyncDisposableStack()
+    const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
+    const client = stack.use(await openClient({ bootstrap, clientId: '<b>shop</b>' }))
+    const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [] }
+    const place = { host: '127.0.0.1', port: 0 }
+    const http = stack.use(await serveAlone('console', { ...place, cluster, settings: {}, logger: new MemoryLogger() }))
+    // Root cannot use Chromium's own sandbox. The pages are ours.
+    // Without the second flag it emulates a GPU.
+    const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-gpu'] })
+    stack.defer(() => browser.close())
+    return new ConsoleBrowser({ client, port: http.port, browser, stack: stack.move() })
+  }
+
+  async open(path: string, options: BrowserContextOptions = {}): Promise<Page> {
+    const context = await this.#browser.newContext({
+      locale: 'en-US',
+      viewport: { width: 1280, height: 800 },
+      ...options,
+    })
+    context.setDefaultTimeout(WAIT_MS_MAX)
+    const page = await context.newPage()
+    page.on('pageerror', (error) => this.problems.push(`${path}: ${error.message}`))
+    page.on('console', (message) => {
+      // The browser notes each refusal of the server, as that there are no rights to list.
+      const isRefusal = message.text().startsWith('Failed to load resource: the server responded')
+      if (message.type() === 'error' && !isRefusal) this.problems.push(`${path}: ${message.text()}`)
+    })
+    page.on('request', (request) => {
+      const isOwn = /^(blob|data):/.test(request.url()) || request.url().startsWith(`${this.origin}/`)
+      if (!isOwn) this.problems.push(`${path}: asks ${request.url()}`)
+    })
+    await page.goto(`${this.origin}${path}`)
+    return page
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack.disposeAsync()
+  }
+}

@@ -1,0 +1,615 @@
+/** The main ways through the console, in Chromium. */
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { stripTypeScriptTypes } from 'node:module'
+import { after, before, describe, test } from 'node:test'
+import { formats } from '@ottla/client'
+import {
+  alterGroupOffsets,
+  alterQuotas,
+  createTopics,
+  deleteGroups,
+  incrementalAlterConfigs,
+  listGroupOffsets,
+} from '@ottla/client/admin'
+import { AssignedConsumer, GroupConsumer, ShareConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { Queue } from '@ottla/client/queue'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import type { Page, Route } from 'playwright-core'
+import { needs } from '../support/debian.ts'
+import { ConsoleBrowser } from './console-browser.ts'
+
+const HTML = '<img src=x onerror="document.title=1">'
+const LARGEST = '9223372036854775807'
+const PAGES = [
+  '/',
+  '/topics',
+  '/topics/orders',
+  '/topics/orders?tab=settings',
+  '/groups',
+  `/groups/${encodeURIComponent(HTML)}`,
+  '/brokers',
+  '/access',
+]
+
+/** Chromium opens no more to one server. */
+const CONNECTIONS_MAX = 6
+
+const available = await needs('chromium')
+
+describe('the console', available, () => {
+  let console: ConsoleBrowser
+  let paleTexts: string
+
+  before(async () => {
+    console = await ConsoleBrowser.start()
+    // The function runs in the page, so it is checked with the pages.
+    const file = new URL('../../packages/console/src/pages/testing/low-contrast.ts', import.meta.url)
+    const source = stripTypeScriptTypes(await readFile(file, 'utf8'))
+    paleTexts = `(${source.slice(source.indexOf('function paleTexts'))})()`
+  })
+
+  after(async () => {
+    await console[Symbol.asyncDispose]()
+  })
+
+  /** Ends in the same state for each test that calls it. */
+  async function fill(): Promise<void> {
+    const { client } = console
+    const [created] = await createTopics(client, [{ name: 'orders', partitions: 3 }])
+    if (created!.error !== null) return
+    await using producer = new Producer(client)
+    const records = [
+      ...Array.from({ length: 200 }, (_, i) => ({ key: `customer-${i}`, value: `{"id":${LARGEST},"number":${i}}` })),
+      { key: HTML, value: HTML, headers: [{ key: HTML, value: HTML }] },
+      { key: null, value: null },
+      { key: 'null', value: '' },
+      { key: '=1+2', value: 'null' },
+    ]
+    for (const record of records) await producer.send('orders', record)
+    await using consumer = await GroupConsumer.join(client, { group: HTML, topics: ['orders'], from: 'beginning' })
+    for await (const record of consumer.records()) if (record.value?.toString().includes('"number":150') === true) break
+    await consumer.commit()
+  }
+
+  test('the first visit leads from a topic to a record that is seen', async () => {
+    const page = await console.open('/')
+    await page.getByRole('button', { name: 'New topic' }).click()
+    await page.getByLabel('Name').fill('greetings')
+    await page.getByText('ottla topic create greetings').waitFor()
+    await page.getByRole('button', { name: 'Create' }).click()
+    await page.getByRole('button', { name: 'Send a record' }).click()
+    await page.getByRole('textbox', { name: 'Value' }).fill('hello, Franz')
+    await page.getByRole('button', { name: 'Send', exact: true }).click()
+    await page.getByRole('link', { name: 'Show the records' }).click()
+    await page.getByRole('cell', { name: 'hello, Franz' }).waitFor()
+    assert.equal(new URL(page.url()).pathname, '/topics/greetings')
+    await page.context().close()
+  })
+
+  test('a name is copied where browsers have no clipboard for programs: without TLS on another machine', async () => {
+    await fill()
+    const page = await console.open('/topics')
+    await page.addInitScript('delete Navigator.prototype.clipboard')
+    await page.goto(new URL('/topics/orders', page.url()).href)
+    await page.getByRole('heading', { name: 'orders' }).getByRole('button').click()
+    await page.getByText('Copied').waitFor()
+    await page.getByLabel('Search in the records').press('Control+V')
+    assert.equal(await page.getByLabel('Search in the records').inputValue(), 'orders')
+    await page.context().close()
+  })
+
+  test('the browser forgets with the tab what was searched for', async () => {
+    await fill()
+    const page = await console.open('/topics/orders')
+    await page.getByLabel('Search in the records').fill('customer-77')
+    await page.keyboard.press('Enter')
+    await page.getByText('204 read, 1 found.').waitFor()
+    const kept = (storage: string) => page.evaluate(`JSON.stringify(${storage})`)
+    assert.match(String(await kept('sessionStorage')), /customer-77/)
+    assert.doesNotMatch(String(await kept('localStorage')), /customer-77/)
+    await page.context().close()
+  })
+
+  test('a page that stands open when the password has changed asks for the new one once', async () => {
+    await fill()
+    const page = await console.open('/topics')
+    await page.clock.install()
+    await page.reload()
+    await page.getByRole('link', { name: 'orders' }).waitFor()
+    const asked: string[] = []
+    await page.route(/\/api\/v1\//, async (route) => {
+      asked.push(route.request().url())
+      await route.fulfill({ status: 401, json: { message: 'Log in with a user of the cluster' } })
+    })
+    for (let i = 0; i < 12; i++) await page.clock.runFor(10_000)
+    await page.getByText('Log in with a user of the cluster').first().waitFor()
+    assert.ok(asked.length > 0)
+    assert.deepEqual(asked, [...new Set(asked)])
+    await page.context().close()
+  })
+
+  test('a search stands in the address, and back and forward go through what was open', async () => {
+    await fill()
+    const page = await console.open('/topics/orders')
+    await page.getByLabel('Search in the records').fill('customer-77')
+    await page.keyboard.press('Enter')
+    await page.getByText('204 read, 1 found.').waitFor()
+    assert.equal(new URL(page.url()).search, '?search=customer-77')
+    await page.getByRole('row', { name: 'customer-77' }).getByRole('link').click()
+    await page.getByRole('complementary').getByText(LARGEST).waitFor()
+    await page.goBack()
+    await page.getByRole('complementary').waitFor({ state: 'detached' })
+    await page.goBack()
+    await page.getByText('50 records. There may be more.').waitFor()
+    await page.goForward()
+    await page.getByText('204 read, 1 found.').waitFor()
+    await page.context().close()
+  })
+
+  test('the time where a search begins can be typed, and its year changed', async () => {
+    await fill()
+    const page = await console.open('/topics/orders')
+    await page.getByLabel('Start', { exact: true }).selectOption('time')
+    const field = page.getByLabel('From a time')
+    await field.focus()
+    const type = async (text: string): Promise<void> => {
+      for (const key of text) await page.keyboard.press(key)
+    }
+    await type('12222026093015A')
+    await page.waitForURL(/from=time/)
+    for (let part = 0; part < 4; part++) await page.keyboard.press('ArrowLeft')
+    await type('2025')
+    await page.waitForURL(/from=time%3A1766/)
+    assert.equal(await field.inputValue(), '2025-12-22T09:30:15')
+    await page.context().close()
+  })
+
+  test('a time or an offset that is typed in part stays in its field when the page is drawn again', async () => {
+    await fill()
+    const page = await console.open(`/topics/orders?from=time:${Date.UTC(2026, 11, 22, 9)}`, { timezoneId: 'UTC' })
+    // The event leaves the focus where it is.
+    const drawAgain = () => page.locator('.record-bar .phone-only').dispatchEvent('click')
+    await page.getByLabel('From a time').focus()
+    await page.keyboard.type('122220')
+    await drawAgain()
+    await page.keyboard.type('25')
+    await page.waitForURL(new RegExp(`from=time%3A${Date.UTC(2025, 11, 22, 9)}`))
+    await page.goBack()
+    await page.waitForFunction('document.querySelector(".start input").value === "2026-12-22T09:00"')
+    await page.getByLabel('Start', { exact: true }).selectOption('offset')
+    await page.getByLabel('From an offset').pressSequentially('4')
+    await drawAgain()
+    await page.keyboard.type('2')
+    await page.keyboard.press('Tab')
+    await page.waitForURL(/from=offset%3A42/)
+    await page.context().close()
+  })
+
+  test('a search that waits counts no records of the last one, and goes on by itself when the broker is back', async () => {
+    await fill()
+    const page = await console.open('/topics/orders')
+    await page.clock.install()
+    await page.reload()
+    await page.getByText('50 records.').waitFor()
+    const held: Route[] = []
+    await page.route(/search=customer-77/, (route) => void held.push(route))
+    await page.getByLabel('Search in the records').fill('customer-77')
+    await page.keyboard.press('Enter')
+    await page.getByText('0 read, 0 found.').waitFor()
+    await page.clock.fastForward(2_000)
+    await page.getByText('Waiting for the brokers').waitFor()
+    // The connection ends before the answer does.
+    await held[0]!.fulfill({ body: '' })
+    await page.unroute(/search=customer-77/)
+    await page.getByText('The broker does not answer').waitFor()
+    await page.clock.fastForward(5_000)
+    await page.getByText('204 read, 1 found.').waitFor()
+    await page.context().close()
+  })
+
+  test('a broker that stands still is not well: the page says of when it is', async () => {
+    const page = await console.open('/')
+    await page.clock.install()
+    await page.reload()
+    await page.getByRole('heading', { name: /All is well|The cluster is well/ }).waitFor()
+    await page.route('**/api/v1/**', () => {})
+    await page.clock.fastForward(5_000)
+    await page.clock.fastForward(10_000)
+    await page.getByText(/The broker does not answer.* What you see is of \d\d:\d\d:\d\d/).waitFor()
+    assert.equal(await page.getByText('All is well').count(), 0)
+    await page.context().close()
+  })
+
+  test('a search for a key that its partition does not have goes on in the other partitions', async () => {
+    await fill()
+    const page = await console.open('/topics/orders?exactKey=nobody')
+    await page.getByText('204 read, 0 found. That is all.').waitFor()
+    await page.context().close()
+  })
+
+  test('a field of JSON becomes a column, and finds the records that have the same', async () => {
+    await fill()
+    const page = await console.open('/topics/orders?key=customer-42')
+    await page.getByRole('row', { name: 'customer-42' }).getByRole('link').click()
+    await page.getByTitle('Show number as a column').click()
+    await page.getByRole('columnheader', { name: 'number' }).waitFor()
+    await page.getByRole('cell', { name: '42', exact: true }).waitFor()
+    await page.getByTitle('Find records with number=42').click()
+    await page.getByText('204 read, 1 found.').waitFor()
+    assert.equal(new URL(page.url()).search, '?field=number%3D42')
+    await page.context().close()
+  })
+
+  test('text of users is text: records, headers, groups and clients', async () => {
+    await fill()
+    const query = `search=${encodeURIComponent(HTML)}`
+    const page = await console.open(`/topics/orders?${query}`)
+    await page.getByRole('row', { name: HTML }).getByRole('link').click()
+    await page.getByRole('complementary').getByRole('rowheader', { name: HTML }).waitFor()
+    await page.goto(`${console.origin}/groups/${encodeURIComponent(HTML)}`)
+    await page.getByRole('heading', { name: HTML }).waitFor()
+    await page.getByRole('link', { name: 'Groups' }).first().click()
+    await page.getByRole('cell', { name: HTML }).waitFor()
+    assert.equal(await page.locator('img[src=x]').count(), 0)
+    await page.context().close()
+  })
+
+  test('what was found is saved digit for digit, and no cell is a formula', async () => {
+    await fill()
+    const page = await console.open('/topics/orders')
+    await page.getByRole('cell', { name: '=1+2', exact: true }).waitFor()
+    const save = async (form: string): Promise<string> => {
+      const download = page.waitForEvent('download')
+      await page.locator('summary', { hasText: 'Download' }).click()
+      await page.getByRole('button', { name: form }).click()
+      return await readFile(await (await download).path(), 'utf8')
+    }
+    const lines = (await save('JSON lines')).trimEnd().split('\n')
+    assert.equal(lines.length, 50)
+    assert.equal(JSON.parse(lines.at(-1)!).value.includes(LARGEST), true)
+    assert.match(await save('CSV'), /,'=1\+2,null,/)
+    await page.context().close()
+  })
+
+  test('what has failed is sent again, the oldest record first', async () => {
+    await createTopics(console.client, [
+      { name: 'mails', partitions: 1 },
+      { name: 'mails.dead-letter', partitions: 1 },
+    ])
+    await using producer = new Producer(console.client)
+    const timestampMs = Date.now()
+    for (const value of ['first', 'second', HTML])
+      await producer.send('mails.dead-letter', { key: 'k', value, timestampMs })
+    const page = await console.open('/topics/mails.dead-letter')
+    await page.getByRole('button', { name: 'Send these again' }).click()
+    let requests = 0
+    await page.route('**/topics/mails/records', async (route) => {
+      if (++requests === 2) await route.fulfill({ status: 503, json: { message: 'planted' } })
+      else await route.continue()
+    })
+    const send = page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true })
+    await send.click()
+    await page.getByText('1 of 3 records were sent. planted').waitFor()
+    await send.click()
+    // The first one is not sent twice.
+    await page.getByText('2 records are sent to mails').waitFor()
+    await open(page, '/topics/mails?from=oldest')
+    await page.getByRole('cell', { name: HTML }).waitFor()
+    const values = await page.locator('tbody td:last-child').allTextContents()
+    assert.deepEqual(values, ['first', 'second', HTML])
+    await page.context().close()
+  })
+
+  test('of a list that shows the newest of many failed records, all are sent back, the oldest first', async () => {
+    await createTopics(console.client, [
+      { name: 'bills', partitions: 2 },
+      { name: 'bills.dlq', partitions: 2 },
+    ])
+    await using producer = new Producer(console.client)
+    for (let i = 0; i < 60; i++) await producer.send('bills.dlq', { partition: i % 2, key: 'k', value: `${i}` })
+    const page = await console.open('/topics/bills.dlq')
+    await page.getByText('50 records. There may be more.').waitFor()
+    await page.getByRole('button', { name: 'Send these again' }).click()
+    const send = page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true })
+    assert.equal(await send.isDisabled(), true)
+    await page.getByText('All that the search finds').click()
+    await send.click()
+    await page.getByText('60 records are sent to bills').waitFor({ timeout: 60_000 })
+    assert.deepEqual(
+      await readValues(console.client, 'bills', { partitions: [1] }),
+      Array.from({ length: 30 }, (_, i) => `${2 * i + 1}`),
+    )
+    await page.getByRole('button', { name: 'Send these again' }).click()
+    await page.getByText('Leave out 60 records that were sent before').waitFor()
+    await page.context().close()
+  })
+
+  test('a column shows a field of a long value, also if it comes behind what the list has of it', async () => {
+    await createTopics(console.client, [{ name: 'invoices', partitions: 1 }])
+    await using producer = new Producer(console.client)
+    const value = JSON.stringify({ items: 'x'.repeat(3_000), total: 12_345 })
+    await producer.send('invoices', { value })
+    const page = await console.open('/topics/invoices')
+    await page.getByRole('row', { name: 'items' }).getByRole('link').click()
+    await page.getByTitle('Show total as a column').click()
+    await page.getByRole('cell', { name: '12345', exact: true }).waitFor()
+    await page.reload()
+    await page.getByRole('cell', { name: '12345', exact: true }).waitFor()
+    await page.context().close()
+  })
+
+  test('a value with a schema is shown as people read it, and sent again with its own bytes', async () => {
+    await createTopics(console.client, [{ name: 'with-schema', partitions: 1 }])
+    await using producer = new Producer(console.client)
+    const value = Buffer.concat([Buffer.from([0, 0, 0, 0, 9]), Buffer.from('{"id":5}')])
+    await producer.send('with-schema', { value })
+    const page = await console.open('/topics/with-schema')
+    await page.getByRole('row', { name: '{"id":5}' }).getByRole('link').click()
+    await page.getByText('schema 9').waitFor()
+    await page.getByRole('button', { name: 'Send again' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Send', exact: true }).click()
+    await page.getByText('Sent to partition 0, offset 1').waitFor()
+    const assignments = [{ topic: 'with-schema', partition: 0, from: 1, until: 2 }]
+    await using consumer = await AssignedConsumer.open(console.client, { assignments })
+    for await (const record of consumer.records()) assert.deepEqual(record.value, value)
+    await page.context().close()
+  })
+
+  test('the live view shows a record when it arrives, and holds it back in a pause', async () => {
+    await fill()
+    await createTopics(console.client, [{ name: 'live', partitions: 1 }])
+    await using producer = new Producer(console.client)
+    const page = await console.open('/topics/live?live=true')
+    await page.getByText('There are no records here.').waitFor()
+    await producer.send('live', { value: 'first' })
+    await page.getByRole('cell', { name: 'first' }).waitFor()
+    await page.getByRole('button', { name: 'Pause' }).click()
+    await producer.send('live', { value: 'second' })
+    await page.getByText('Paused. New records: 1').waitFor()
+    assert.equal(await page.getByRole('cell', { name: 'second' }).count(), 0)
+    await page.getByRole('button', { name: 'Go on' }).click()
+    await page.getByRole('cell', { name: 'second' }).waitFor()
+    await page.context().close()
+  })
+
+  test('live views in hidden tabs leave the connections of the browser to other pages, and go on when they are seen', async () => {
+    await createTopics(console.client, [{ name: 'hidden', partitions: 1 }])
+    await using producer = new Producer(console.client)
+    const first = await console.open('/topics')
+    const context = first.context()
+    await context.addInitScript(`Object.defineProperty(document, 'hidden', { get: () => window.isHidden === true })`)
+    const turn = async (page: Page, isHidden: boolean) =>
+      await page.evaluate(`isHidden = ${isHidden}; document.dispatchEvent(new Event('visibilitychange'))`)
+    const tabs: Page[] = []
+    for (let i = 0; i < CONNECTIONS_MAX; i++) {
+      const tab = await context.newPage()
+      await tab.goto(`${console.origin}/topics/hidden?live=true`)
+      await tab.getByText('There are no records here.').waitFor()
+      await turn(tab, true)
+      tabs.push(tab)
+    }
+    const next = await context.newPage()
+    await next.goto(`${console.origin}/topics`)
+    await next.getByRole('link', { name: 'hidden' }).waitFor()
+    await producer.send('hidden', { value: 'while hidden' })
+    await turn(tabs[0]!, false)
+    await tabs[0]!.getByRole('cell', { name: 'while hidden' }).waitFor()
+    await producer.send('hidden', { value: 'when seen' })
+    await tabs[0]!.getByRole('cell', { name: 'when seen' }).waitFor()
+    await context.close()
+  })
+
+  test('a live view that has ended opens again, as when a broker was started again', async () => {
+    await createTopics(console.client, [{ name: 'restarted', partitions: 1 }])
+    const page = await console.open('/topics')
+    let requests = 0
+    await page.route(/live=true/, async (route) => {
+      if (++requests === 1)
+        await route.fulfill({ body: '{"type":"progress","read":0,"found":0,"bytes":0,"share":0}\n' })
+      else await route.continue()
+    })
+    await open(page, '/topics/restarted?live=true')
+    await page.getByText('The broker does not answer').first().waitFor()
+    await page.getByText('The broker does not answer').first().waitFor({ state: 'detached' })
+    await using producer = new Producer(console.client)
+    await producer.send('restarted', { value: 'after the start' })
+    await page.getByRole('cell', { name: 'after the start' }).waitFor()
+    await page.context().close()
+  })
+
+  test('offsets move after the plan was shown', async () => {
+    await fill()
+    const page = await console.open(`/groups/${encodeURIComponent(HTML)}`)
+    await page.getByRole('button', { name: 'Move offsets' }).click()
+    const dialog = page.getByRole('dialog')
+    await dialog
+      .getByText(/^reads \d+ again$/)
+      .first()
+      .waitFor()
+    await dialog.getByText('--to earliest --execute').waitFor()
+    // While the plan of another place is awaited, the one that is shown cannot be taken for it.
+    await page.route('**/offsets/plan', () => {})
+    await dialog.getByText('End', { exact: true }).click()
+    await dialog.getByRole('button', { name: 'Move offsets', disabled: true }).waitFor()
+    await dialog.getByText('Start', { exact: true }).click()
+    await dialog.getByRole('button', { name: 'Move offsets', disabled: false }).click()
+    await dialog.waitFor({ state: 'detached' })
+    const offsets = await listGroupOffsets(console.client, HTML)
+    assert.deepEqual([...new Set(offsets.map(({ offset }) => offset))], [0])
+    await page.context().close()
+  })
+
+  test('a topic that has grown too large keeps records for a shorter time, and loses the old ones', async () => {
+    await createTopics(console.client, [{ name: 'grown', partitions: 1 }])
+    await using producer = new Producer(console.client)
+    const dayMs = 86_400_000
+    for (const days of [9, 8, 0])
+      await producer.send('grown', { value: `${days} days`, timestampMs: Date.now() - days * dayMs })
+    const page = await console.open('/topics/grown')
+    await page.getByRole('button', { name: 'Delete old records' }).click()
+    await page.getByText('Records that are lost: 2').waitFor()
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete', exact: true }).click()
+    await page.getByText('1 record. That is all.').waitFor()
+    await page.getByRole('link', { name: 'Settings' }).click()
+    await page.getByRole('listitem').filter({ hasText: 'Segments are deleted' }).getByRole('button').click()
+    await page.getByRole('dialog').getByLabel('Value').fill('2h')
+    await page.getByText('ottla topic alter grown --set retention.ms=7200000').waitFor()
+    await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click()
+    await page.getByText('= 2 hours').waitFor()
+    await page.context().close()
+  })
+
+  test('every limit of a quota is shown, also on a phone', async () => {
+    const clients = { producer_byte_rate: 1_048_576, controller_mutation_rate: 0.5 }
+    await alterQuotas(console.client, [
+      { entity: { user: 'alice' }, values: clients },
+      { entity: { ip: null }, values: { connection_creation_rate: 20 } },
+    ])
+    for (const viewport of [
+      { width: 1280, height: 800 },
+      { width: 360, height: 740 },
+    ]) {
+      const page = await console.open('/access?tab=quotas', { viewport })
+      for (const text of ['1 MiB/s', '0.5/s', '20/s']) await page.getByText(text, { exact: true }).waitFor()
+      // A missing limit is a dash in the table. On a phone each limit stands with its name, and a missing one takes no place.
+      const isPhone = viewport.width < 700
+      assert.equal(await page.getByText('–', { exact: true }).first().isVisible(), !isPhone)
+      await page.context().close()
+    }
+  })
+
+  test('a broker that does not answer stands among the brokers', async () => {
+    const page = await console.open('/topics')
+    await page.route(/api\/v1\/cluster$/, async (route) => {
+      const response = await route.fetch()
+      const cluster = await response.json()
+      const missing = { severity: 'error', code: 'brokers-missing', values: { broker: '7, 8' }, page: '/brokers' }
+      await route.fulfill({ response, json: { ...cluster, problems: [missing] } })
+    })
+    await open(page, '/brokers')
+    await page.getByRole('row', { name: /Broker 7 Does not answer/ }).waitFor()
+    await page.getByRole('row', { name: /Broker 8 Does not answer/ }).waitFor()
+    await page.context().close()
+  })
+
+  test('a share group shows the records that its members have, and those that it gave up', async () => {
+    const { client } = console
+    await createTopics(client, [{ name: 'jobs', partitions: 1 }])
+    const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
+    await incrementalAlterConfigs(client, [{ resource: { type: 'group', name: 'workers' }, changes }])
+    await using producer = new Producer(client)
+    await Promise.all(Array.from({ length: 9 }, () => producer.send('jobs', { value: 'job' })))
+    await using worker = ShareConsumer.join(client, { group: 'workers', topics: ['jobs'] })
+    for await (const record of worker.records()) {
+      if (record.offset < 2) record.reject()
+      else break
+    }
+    await worker.commit()
+    const page = await console.open('/groups/workers')
+    const row = page.getByRole('row', { name: 'jobs · 0' })
+    await row.waitFor()
+    const titles = (await page.getByRole('columnheader').allTextContents()).map((text) => text.trim())
+    const cells = await row.getByRole('cell').allTextContents()
+    const shown = ['Locked', 'Waiting', 'Delayed', 'Given up'].map((title) => cells[titles.indexOf(title)])
+    assert.deepEqual(shown, ['1', '0', '0', '2'])
+    await page.context().close()
+  })
+
+  test('a queue shows its dead jobs, and a button sends them back', async () => {
+    await using producer = new Producer(console.client)
+    const host = { parts: async () => ({ client: console.client, producer }), closing: new AbortController().signal }
+    const queue = new Queue(host, 'letters', { value: formats.text })
+    await queue.add('bad')
+    const stopping = new AbortController()
+    const fail = (): never => {
+      stopping.abort()
+      throw new Error('No such mailbox')
+    }
+    await assert.rejects(queue.work(fail, { attempts: 1, signal: stopping.signal }), { name: 'AbortError' })
+    const page = await console.open('/groups/letters')
+    const button = page.getByRole('button', { name: 'Retry dead jobs' })
+    await button.waitFor()
+    assert.deepEqual(await page.locator('.jobs dd').allTextContents(), ['0', '0', '–', '1'])
+    await button.click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry dead jobs' }).click()
+    await page.getByText('Jobs sent back: 1.').waitFor()
+    assert.deepEqual(await queue.counts(), { waiting: 2, active: 0, delayed: null, dead: 0 })
+    await page.context().close()
+  })
+
+  test('a group that was deleted elsewhere is not shown as if it were there', async () => {
+    await createTopics(console.client, [{ name: 'left', partitions: 1 }])
+    await alterGroupOffsets(console.client, 'leaving', { offsets: [{ topic: 'left', partition: 0, offset: 0 }] })
+    const page = await console.open('/groups/leaving')
+    await page.getByRole('button', { name: 'Move offsets' }).waitFor()
+    await deleteGroups(console.client, ['leaving'])
+    await page.getByRole('button', { name: 'Move offsets' }).waitFor({ state: 'detached' })
+    await page.context().close()
+  })
+
+  test('everything can be reached with the keyboard', async () => {
+    await fill()
+    const page = await console.open('/')
+    // After a minute without commits the group of `fill` counts as behind.
+    await page
+      .getByText(/is well/)
+      .first()
+      .waitFor()
+    await page.keyboard.press('/')
+    await page.keyboard.type('ord')
+    await page.getByRole('option', { name: 'orders' }).waitFor()
+    await page.keyboard.press('Enter')
+    await page.getByRole('row').nth(3).waitFor()
+    await page.locator('tbody a.open').first().focus()
+    await page.keyboard.press('ArrowDown')
+    await page.keyboard.press('Enter')
+    await page.getByRole('complementary').waitFor()
+    await page.keyboard.press('Escape')
+    await page.getByRole('complementary').waitFor({ state: 'detached' })
+    await page.context().close()
+  })
+
+  for (const colorScheme of ['light', 'dark'] as const) {
+    test(`every page has a contrast of 4.5:1 in the ${colorScheme} theme`, async () => {
+      await fill()
+      const page = await console.open('/', { colorScheme })
+      for (const path of PAGES) {
+        await open(page, path)
+        assert.deepEqual(await page.evaluate(paleTexts), [], path)
+      }
+      await page.context().close()
+    })
+  }
+
+  for (const locale of ['en-US', 'zh-CN']) {
+    test(`nothing is cut off on a phone of 360 pixels (${locale})`, async () => {
+      await fill()
+      const page = await console.open('/', { locale, viewport: { width: 360, height: 740 } })
+      for (const path of [...PAGES, '/topics/no-such-topic']) {
+        await open(page, path)
+        assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, path)
+      }
+      // The last page has a failure whose code is one long word.
+      const rightOf = (selector: string) => `document.querySelector('${selector}')?.getBoundingClientRect().right`
+      await page.waitForFunction(`${rightOf('.failure button')} < ${rightOf('.failure')}`)
+      await page.context().close()
+    })
+  }
+
+  test('no page fails, asks another host, or does what the content policy forbids', () => {
+    assert.deepEqual(console.problems, [])
+  })
+
+  async function open(page: Page, path: string): Promise<void> {
+    // The page listens for popstate from when it first asks for the cluster, whose version it then shows.
+    await page.locator('.version').waitFor({ state: 'attached' })
+    // As "back" does it: the page stays loaded.
+    await page.evaluate(
+      `history.pushState(null, '', ${JSON.stringify(path)}); dispatchEvent(new PopStateEvent('popstate'))`,
+    )
+    await page.locator('.page h1').waitFor()
+    await page.locator('.waiting').waitFor({ state: 'detached' })
+  }
+})

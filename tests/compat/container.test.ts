@@ -1,0 +1,236 @@
+/**
+ * The start script of the container image, with environment variables that users have for the image apache/kafka. The
+ * image itself is tried by hand (deploy/README.md).
+ */
+import assert from 'node:assert/strict'
+import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { selfSigned } from '@ottla/base/testing/certificates.ts'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { needs } from '../support/debian.ts'
+import { freePorts } from '../support/etcd-process.ts'
+import { OTTLA, REPOSITORY, run } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const SCRIPT = `${REPOSITORY}deploy/run`
+const HEALTH = `${REPOSITORY}deploy/health`
+
+/** A directory with what the container has: the command in its path, and a place for data. */
+function container(): TempDirectory {
+  const directory = new TempDirectory('container')
+  mkdirSync(directory.of('bin'))
+  symlinkSync(OTTLA, directory.of('bin', 'ottla'))
+  return directory
+}
+
+/** Starts a command line in it. It listens on 127.0.0.1, not on all addresses as in a container. */
+function launch(directory: TempDirectory, variables: readonly string[], command: readonly string[]): BrokerProcess {
+  const path = `PATH=${directory.of('bin')}:${process.env['PATH']}`
+  const places = [`KAFKA_LOG_DIRS=${directory.of('data')}`, `OTTLA_CONFIG=${directory.of('server.properties')}`]
+  return BrokerProcess.of(['env', path, ...places, 'OTTLA_HTTP=127.0.0.1:0', ...variables, ...command])
+}
+
+test("Testcontainers' module for apache/kafka starts it and learns when it serves", { timeout: 60_000 }, async () => {
+  using directory = container()
+  const [port, innerPort] = await freePorts(2)
+  const variables = [
+    'CLUSTER_ID=4L6g3nShT-eMCtK--X86sw',
+    `KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:${port},BROKER://127.0.0.1:${innerPort}, CONTROLLER://127.0.0.1:9094`,
+    'KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
+    ...['KAFKA_INTER_BROKER_LISTENER_NAME=BROKER', 'KAFKA_PROCESS_ROLES=broker,controller'],
+    ...['KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER', 'KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094'],
+    ...['KAFKA_NODE_ID=1', 'KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1', 'KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1'],
+    ...['KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1', 'KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1'],
+    ...['KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807', 'KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0'],
+  ]
+  // The module learns the port for clients only when the container runs. Then it puts this script into the container.
+  const starter = directory.of('testcontainers_start.sh')
+  const advertised = `PLAINTEXT://localhost:${port},BROKER://localhost:${innerPort}`
+  writeFileSync(starter, `#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=${advertised}\n${SCRIPT} \n`)
+  chmodSync(starter, 0o777)
+  const wait = `while [ ! -f ${starter} ]; do sleep 0.1; done; exec ${starter}`
+  await using broker = launch(directory, variables, ['sh', '-c', wait])
+  await broker.ready()
+  using _ended = { [Symbol.dispose]: () => endChildOf(broker.pid) }
+  assert.equal(broker.bootstrap, `localhost:${port}`)
+  assert.match(broker.output, /.*Transitioning from RECOVERY to RUNNING.*/)
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await using producer = new Producer(client)
+  assert.equal((await producer.send('t', { value: 'a' })).offset, 0)
+})
+
+/**
+ * The shell of the script is the parent of the broker, and would leave the broker running. A container ends with all of
+ * its processes.
+ */
+function endChildOf(pid: number): void {
+  process.kill(Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')))
+}
+
+test("a compose file's variables and arguments count, and the health check tells", { timeout: 60_000 }, async () => {
+  using directory = container()
+  const variables = ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', 'KAFKA_NUM_PARTITIONS=3', 'KAFKA_HEAP_OPTS=-Xmx1G']
+  await using broker = launch(directory, variables, [SCRIPT, 'KAFKA_NUM_PARTITIONS=4'])
+  await broker.ready()
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await using producer = new Producer(client)
+  await producer.send('t', { value: 'a' })
+  assert.equal(client.metadata.topic('t')?.partitions.length, 4)
+  const { port: httpPort } = new URL(broker.httpUrl)
+  for (const env of [{ OTTLA_HTTP_PORT: httpPort }, { OTTLA_HTTP: `0.0.0.0:${httpPort}` }]) {
+    assert.equal((await run(HEALTH, [], { env })).exitCode, 0)
+  }
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+  assert.notEqual((await run(HEALTH, [], { env: { OTTLA_HTTP_PORT: httpPort } })).exitCode, 0)
+})
+
+test('the health check asks an endpoint with TLS, too', { timeout: 60_000 }, async () => {
+  using directory = container()
+  const { key, chain } = selfSigned('container')
+  const keyStore = directory.of('broker.pem')
+  writeFileSync(keyStore, key + chain)
+  const variables = ['KAFKA_SSL_KEYSTORE_TYPE=PEM', `KAFKA_SSL_KEYSTORE_LOCATION=${keyStore}`]
+  const http = 'OTTLA_HTTP=https://127.0.0.1:0'
+  await using broker = launch(directory, ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', http, ...variables], [SCRIPT])
+  await broker.ready()
+  const { port: httpPort } = new URL(broker.httpUrl)
+  const env = { OTTLA_HTTP: 'https://127.0.0.1:0', OTTLA_HTTP_PORT: httpPort }
+  assert.equal((await run(HEALTH, [], { env })).exitCode, 0)
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+  assert.notEqual((await run(HEALTH, [], { env })).exitCode, 0)
+})
+
+test("a compose file's key stores and passwords for TLS are those in the directory for secrets", {
+  ...(await needs('openssl')),
+  timeout: 60_000,
+}, async () => {
+  using directory = container()
+  const { key, chain } = selfSigned('container')
+  writeFileSync(directory.of('both.pem'), key + chain)
+  const secret = 'it has a " and a $'
+  const store = ['pkcs12', '-export', '-in', directory.of('both.pem'), '-out', directory.of('broker.jks')]
+  assert.equal((await run('openssl', [...store, '-passout', `pass:${secret}`])).exitCode, 0)
+  writeFileSync(directory.of('creds'), `${secret}\n`)
+  const variables = [
+    ...[
+      'KAFKA_LISTENERS=SSL://127.0.0.1:0',
+      'KAFKA_INTER_BROKER_LISTENER_NAME=SSL',
+      `OTTLA_SECRETS=${directory.of('.')}`,
+    ],
+    ...['KAFKA_SSL_KEYSTORE_FILENAME=broker.jks', 'KAFKA_SSL_KEYSTORE_CREDENTIALS=creds'],
+    ...['KAFKA_SSL_TRUSTSTORE_FILENAME=broker.jks', 'KAFKA_SSL_TRUSTSTORE_CREDENTIALS=creds'],
+    ...['KAFKA_SSL_KEY_CREDENTIALS=creds', 'KAFKA_SSL_CLIENT_AUTH=required'],
+  ]
+  await using broker = launch(directory, variables, [SCRIPT])
+  await broker.ready()
+  const ssl = { ca: chain, key, cert: chain }
+  await using client = await openClient({ bootstrap: broker.bootstrap, ssl })
+  await using producer = new Producer(client)
+  assert.equal((await producer.send('t', { value: 'a' })).offset, 0)
+})
+
+test('with OTTLA_BROKERS it runs several brokers, where the variables say', { timeout: 60_000 }, async () => {
+  using directory = container()
+  const variables = ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', 'OTTLA_BROKERS=2']
+  await using broker = launch(directory, variables, [SCRIPT])
+  await broker.ready()
+  assert.equal(broker.bootstrap.split(',').length, 2)
+  assert.deepEqual(
+    readdirSync(directory.of('data'))
+      .filter((name) => name.startsWith('broker-'))
+      .toSorted(),
+    ['broker-1', 'broker-2'],
+  )
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+})
+
+test('a mounted server.properties is read, and variables win over it', { timeout: 60_000 }, async () => {
+  using directory = container()
+  const file = ['listeners=PLAINTEXT://127.0.0.1:0', 'num.partitions=2', 'auto.create.topics.enable=true']
+  writeFileSync(directory.of('server.properties'), file.join('\n'))
+  await using broker = launch(directory, ['KAFKA_NUM_PARTITIONS=5'], [SCRIPT])
+  await broker.ready()
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await using producer = new Producer(client)
+  await producer.send('t', { value: 'a' })
+  assert.equal(client.metadata.topic('t')?.partitions.length, 5)
+})
+
+/** The variables with which the script starts a program of this text instead of the broker, and the path of the settings. */
+function instead(directory: TempDirectory, program: string): { env: Record<string, string>; file: string } {
+  const [file, command] = [directory.of('server.properties'), directory.of('told', 'ottla')]
+  mkdirSync(directory.of('told'))
+  writeFileSync(command, `#!/bin/sh\n${program}\n`)
+  chmodSync(command, 0o755)
+  return { env: { PATH: `${directory.of('told')}:${process.env['PATH']}`, OTTLA_CONFIG: file }, file }
+}
+
+test('several brokers keep their data where a mounted server.properties says', async () => {
+  using directory = container()
+  const { env, file } = instead(directory, 'shift 4; echo "$1 $2 $KAFKA_LOG_DIRS$KAFKA_LOG_DIR"')
+  for (const [text, variables, told] of [
+    ['num.partitions=2', {}, '/var/lib/kafka/data'],
+    ['log.dirs=/old\nlog.dirs = /disk 1 \r\nnode.id=1', {}, '/disk 1'],
+    [' log.dir /d', {}, '/d'],
+    ['log.dirs=/d', { KAFKA_LOG_DIRS: '/e' }, '/e'],
+    ['log.dirs=/d', { KAFKA_LOG_DIR: '/e' }, '/e'],
+  ] as const) {
+    writeFileSync(file, text)
+    const { output } = await run(SCRIPT, [], { env: { ...env, OTTLA_BROKERS: '2', ...variables } })
+    assert.equal(String(output), `--data ${told} \n`, text)
+  }
+  const volume = directory.of('volume')
+  mkdirSync(`${volume}/broker-1`, { recursive: true })
+  writeFileSync(file, 'log.dirs=/d')
+  const { output } = await run(SCRIPT, [], { env: { ...env, OTTLA_BROKERS: '2', OTTLA_VOLUME: volume } })
+  assert.equal(String(output), `--data ${volume} \n`, 'Earlier versions have stored it there')
+})
+
+test('a mounted server.properties without listeners or directories gets those of the container', async () => {
+  using directory = container()
+  const { env, file } = instead(directory, 'echo "$KAFKA_LISTENERS $KAFKA_LOG_DIRS"')
+  const advertised = { KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://localhost:29092' }
+  for (const [text, variables, told] of [
+    ['num.partitions=2', {}, 'PLAINTEXT://:9092 /var/lib/kafka/data'],
+    ['num.partitions=2', advertised, 'PLAINTEXT://0.0.0.0:29092 /var/lib/kafka/data'],
+    ['#listeners=X\nadvertised.listeners=PLAINTEXT://a:9092\nlog.dir = /d', {}, 'PLAINTEXT://:9092 '],
+    [' listeners : PLAINTEXT://:1\nlog.dirs=/d', advertised, ' '],
+    ['listeners=PLAINTEXT://:1', { KAFKA_LISTENERS: 'PLAINTEXT://:2' }, 'PLAINTEXT://:2 /var/lib/kafka/data'],
+    ['\ufefflisteners=SASL_SSL://:1\r\nlog.dirs=/d\r\n', advertised, ' '],
+  ] as const) {
+    writeFileSync(file, text)
+    const { output } = await run(SCRIPT, [], { env: { ...env, ...variables } })
+    assert.equal(String(output), `${told}\n`, text)
+  }
+  writeFileSync(file, '\ufefflisteners=SASL_SSL://:1\nlog.dirs=/d\n', 'utf16le')
+  assert.equal(String((await run(SCRIPT, [], { env })).output), ' \n', 'PowerShell writes UTF-16')
+})
+
+test('a mounted server.properties out of reach stops the start, as the broker would be open without it', async () => {
+  using directory = container()
+  const { env, file } = instead(directory, 'echo started')
+  symlinkSync('gone', file)
+  const { exitCode, output, errors } = await run(SCRIPT, [], { env })
+  assert.deepEqual([exitCode, String(output)], [1, ''])
+  assert.match(errors, /^Cannot reach .*server\.properties: /)
+  assert.equal((await run(SCRIPT, [], { env: { ...env, OTTLA_CONFIG: directory.of('none') } })).exitCode, 0)
+})
+
+test('so does one behind a directory that the user of the broker may not search, however far above it', async () => {
+  using directory = container()
+  const { env } = instead(directory, 'echo started')
+  const [above, place] = [directory.of('above'), directory.of('above/config')]
+  mkdirSync(place, { recursive: true })
+  writeFileSync(`${place}/server.properties`, 'listeners=SASL_SSL://:1\n')
+  chmodSync(above, 0)
+  // As text: the other user may not be able to read the script either.
+  const start = ['sh', '-c', readFileSync(SCRIPT, 'utf8')]
+  const [command, ...args] = process.getuid!() === 0 ? ['setpriv', '--reuid=65534', '--clear-groups', ...start] : start
+  const settings = { ...env, OTTLA_CONFIG: `${place}/server.properties` }
+  const { exitCode, errors } = await run(command!, args, { env: settings })
+  chmodSync(above, 0o700)
+  assert.equal(exitCode, 1)
+  assert.match(errors, /^Cannot reach .*server\.properties: /)
+})

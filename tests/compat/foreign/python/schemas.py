@@ -1,0 +1,60 @@
+"""Writes and reads records with Confluent's package for Python: schemas.py URL, where URL is that of the registry.
+
+The input and the output are those of tests/compat/schemas/foreign-programs.ts.
+"""
+
+import base64
+import json
+import sys
+
+from confluent_kafka.schema_registry import SchemaRegistryClient, header_schema_id_serializer
+from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
+from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
+from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+
+client = SchemaRegistryClient({"url": sys.argv[1]})
+given = json.load(sys.stdin)
+NAMES = {"subject.name.strategy.type": "TOPIC"}
+
+
+def message_class(one):
+    pool = descriptor_pool.DescriptorPool()
+    pool.Add(descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(one["descriptor"])))
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(one["message"]))
+
+
+def written(one):
+    conf = dict(NAMES)
+    if one["inHeaders"]:
+        conf["schema.id.serializer"] = header_schema_id_serializer
+    value = one["value"]
+    if one["type"] == "AVRO":
+        serializer = AvroSerializer(client, one["schema"], conf=conf)
+    elif one["type"] == "JSON":
+        serializer = JSONSerializer(one["schema"], client, conf=conf)
+    else:
+        kind = message_class(one)
+        serializer = ProtobufSerializer(kind, client, conf)
+        value = json_format.ParseDict(value, kind())
+    context = SerializationContext(one["topic"], MessageField.VALUE, [])
+    data = serializer(value, context)
+    header = dict(context.headers).get("__value_schema_id")
+    return {"bytes": data.hex(), "header": None if header is None else header.hex()}
+
+
+def read_value(one):
+    headers = [] if one["header"] is None else [("__value_schema_id", bytes.fromhex(one["header"]))]
+    context = SerializationContext(one["topic"], MessageField.VALUE, headers)
+    data = bytes.fromhex(one["bytes"])
+    if one["type"] == "AVRO":
+        return AvroDeserializer(client, conf=dict(NAMES))(data, context)
+    if one["type"] == "JSON":
+        return JSONDeserializer(one["schema"], schema_registry_client=client, conf=dict(NAMES))(data, context)
+    message = ProtobufDeserializer(message_class(one), dict(NAMES), client)(data, context)
+    return json_format.MessageToDict(message)
+
+
+output = {"written": [written(one) for one in given["write"]], "read": [read_value(one) for one in given["read"]]}
+json.dump(output, sys.stdout)

@@ -1,0 +1,23 @@
+/** Starts the brokers for tests of groups, with their settings. */
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { HEARTBEAT_MS, SESSION_MS } from './party.ts'
+
+/** How long a new group waits for more members. Each new member starts this wait again. */
+const INITIAL_REBALANCE_DELAY_MS = 2000
+
+const SETTINGS = {
+  // With one partition, an observer reads all groups from one log.
+  'offsets.topic.num.partitions': 1,
+  'group.initial.rebalance.delay.ms': INITIAL_REBALANCE_DELAY_MS,
+  'group.min.session.timeout.ms': SESSION_MS,
+  'group.consumer.min.session.timeout.ms': SESSION_MS,
+  'group.consumer.session.timeout.ms': SESSION_MS,
+  'group.consumer.min.heartbeat.interval.ms': HEARTBEAT_MS,
+  'group.consumer.heartbeat.interval.ms': HEARTBEAT_MS,
+}
+
+/** `listen` is the address of a broker that was killed. The new broker takes its place. */
+export async function startBrokerOfGroups(options: { dataDir: string; listen?: string }): Promise<BrokerProcess> {
+  const args = Object.entries(SETTINGS).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+  return await BrokerProcess.start({ ...options, args })
+}

@@ -1,0 +1,86 @@
+/**
+ * A member of a KIP-848 group that reads no records. It subscribes and accepts its assignment. It does what no foreign
+ * client here can do, such as subscribing to patterns that the broker evaluates.
+ */
+import { randomUUID } from 'node:crypto'
+import { systemTimers, type Timer } from '@ottla/base/time'
+import type { BrokerConnection } from '@ottla/client/connection'
+import { errorName, type RequestOf, type ResponseOf } from '@ottla/protocol'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
+import { waitUntil } from './wait-until.ts'
+
+type Answer = ResponseOf<typeof ConsumerGroupHeartbeat>
+type Owned = NonNullable<RequestOf<typeof ConsumerGroupHeartbeat>['topicPartitions']>
+
+const REBALANCE_TIMEOUT_MS = 30_000
+const LEAVING = -1
+/** The first version of FindCoordinator that takes several keys. */
+const SEVERAL_KEYS_MIN = 4
+
+export interface HeartbeatMemberOptions {
+  readonly connection: BrokerConnection
+  readonly group: string
+  readonly names?: readonly string[]
+  readonly pattern?: string
+}
+
+export class HeartbeatMember implements AsyncDisposable {
+  readonly #options: HeartbeatMemberOptions
+  readonly #memberId = randomUUID()
+  #epoch = 0
+  #owned: Owned = []
+  #timer: Timer | null = null
+  /** The error that ended the membership. */
+  failure: string | null = null
+
+  private constructor(options: HeartbeatMemberOptions) {
+    this.#options = options
+  }
+
+  /** Resolves when it is a member. The first search for a coordinator creates the offsets topic. */
+  static async join(options: HeartbeatMemberOptions): Promise<HeartbeatMember> {
+    const member = new HeartbeatMember(options)
+    const { connection, group } = options
+    return await waitUntil(`a member join group ${group}`, async () => {
+      const request = { coordinatorKeys: [group] }
+      const { coordinators } = await connection.request(FindCoordinator, request, { versionMin: SEVERAL_KEYS_MIN })
+      if (coordinators[0]!.errorCode === 0) await member.#beat()
+      return member.#epoch > 0 ? { found: member } : { missing: member.failure ?? 'there is no coordinator' }
+    })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#timer?.cancel()
+    this.#epoch = LEAVING
+    await this.#request()
+  }
+
+  async #beat(): Promise<void> {
+    const answer = await this.#request()
+    if (this.#epoch === LEAVING) return
+    if (answer.errorCode !== 0) {
+      this.failure = errorName(answer.errorCode)
+      return
+    }
+    this.#epoch = answer.memberEpoch
+    const isNew = answer.assignment !== null
+    this.#owned = answer.assignment?.topicPartitions ?? this.#owned
+    // After a new assignment the member confirms it at once, with the partitions that it now owns.
+    this.#timer = systemTimers.after(isNew ? 0 : answer.heartbeatIntervalMs, () => void this.#beat())
+  }
+
+  async #request(): Promise<Answer> {
+    const { connection, group: groupId, names = [], pattern } = this.#options
+    const joins = this.#epoch === 0
+    return await connection.request(ConsumerGroupHeartbeat, {
+      groupId,
+      memberId: this.#memberId,
+      memberEpoch: this.#epoch,
+      topicPartitions: this.#owned,
+      rebalanceTimeoutMs: joins ? REBALANCE_TIMEOUT_MS : -1,
+      subscribedTopicNames: joins ? names : null,
+      subscribedTopicRegex: joins ? (pattern ?? null) : null,
+    })
+  }
+}

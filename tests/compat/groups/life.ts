@@ -1,0 +1,175 @@
+/**
+ * The life of one group of a client under continuous load: members join, leave, change their subscriptions and are
+ * killed, and partitions are added. After each change the group must settle in the smallest number of rounds. It must
+ * receive every record, and no record again after it was committed.
+ */
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { createTopic } from '../../support/cluster.ts'
+import type { GroupClient, Rebalance } from './clients.ts'
+import type { GroupObserver } from './group-view.ts'
+import { Load } from './load.ts'
+import { Party } from './party.ts'
+import { addPartitions } from './topic-changes.ts'
+import { TopicFeed } from './topic-feed.ts'
+
+export interface LifeOptions {
+  readonly observer: GroupObserver
+  readonly bootstrap: string
+  /** The names of its topics begin with this name too. */
+  readonly group: string
+  readonly client: GroupClient
+  readonly assignor: string
+  readonly log?: (line: string) => void
+}
+
+const PARTITIONS = 6
+const PARTITIONS_LATER = 8
+const OTHER_PARTITIONS = 2
+const RECORDS = 3
+/** The load runs for this time before the change, in ms. */
+const BEFORE_MS = 200
+/**
+ * The smallest and largest number of rounds for each change, by the way in which members rebalance. A round is a
+ * generation, or a group epoch of KIP-848. If a partition passes from one member to another, a cooperative group needs
+ * a second generation, and KIP-848 does not. Two members are killed together: a classic group notices both at once, or
+ * the second one during the rebalance, and KIP-848 has an epoch for each. Members of classic groups look for new
+ * partitions themselves. A member that looks later causes another rebalance.
+ */
+const ONE = { least: 1, most: 1 }
+const ONE_OR_TWO = { least: 1, most: 2 }
+const TWO = { least: 2, most: 2 }
+const ROUNDS = {
+  eager: { join: ONE, leave: ONE, subscribe: ONE, unsubscribe: ONE, partitions: ONE_OR_TWO, die: ONE_OR_TWO },
+  cooperative: {
+    join: TWO,
+    leave: ONE_OR_TWO,
+    subscribe: ONE_OR_TWO,
+    unsubscribe: ONE_OR_TWO,
+    partitions: ONE_OR_TWO,
+    die: ONE_OR_TWO,
+  },
+  consumer: { join: ONE, leave: ONE, subscribe: ONE, unsubscribe: ONE, partitions: ONE, die: TWO },
+} as const
+/** If a member must leave to change its subscription, the group may first settle without it. */
+const LEAVE_AND_JOIN = { eager: ONE_OR_TWO, cooperative: { least: 1, most: 3 }, consumer: TWO } as const
+export type Change = keyof (typeof ROUNDS)['eager']
+
+/** What was measured for a change, for the table. */
+export interface LivedChange {
+  readonly what: Change | 'create' | 'delete'
+  readonly rounds: number
+  readonly tookMs: number
+}
+
+export class GroupLife implements AsyncDisposable {
+  readonly #options: LifeOptions
+  readonly #party: Party
+  readonly #main: TopicFeed
+  readonly #other: TopicFeed
+  readonly #rebalance: Rebalance
+  #partitions = PARTITIONS
+  /** In the order in which they happened. */
+  readonly changes: LivedChange[] = []
+
+  constructor(options: LifeOptions) {
+    const { client, assignor, group } = options
+    this.#options = options
+    this.#party = Party.of(client, options)
+    this.#rebalance = client.assignors[assignor]!
+    this.#main = new TopicFeed(`${group}.main`)
+    this.#other = new TopicFeed(`${group}.other`)
+  }
+
+  /** The number of records that came again because they were not committed in time. */
+  get repeated(): number {
+    return this.#party.repeated
+  }
+
+  /** Runs all changes. At the end one process with two idle members is left. */
+  async live(): Promise<void> {
+    const { client, observer, bootstrap, group } = this.#options
+    const topics = [`${group}.main`, `${group}.other`]
+    const [main = '', other = ''] = topics
+    // All members subscribe to the topic that gets more partitions, because in a classic group only the leader looks
+    // for them.
+    await createTopic(observer.connection, { name: main, partitions: PARTITIONS })
+    await createTopic(observer.connection, { name: other, partitions: OTHER_PARTITIONS })
+    const first = this.#party.start(client.program(bootstrap))
+    const second = this.#party.start(client.program(bootstrap))
+    this.#party.join(first, ['a1', 'a2'], topics)
+    this.#party.join(second, ['b1'], client.mixesTopics ? [other] : topics)
+    await this.#party.settled({ partitions: this.#owned() })
+    await this.#change('join', () => this.#party.join(second, ['b2'], topics))
+    if (client.mixesTopics) {
+      await this.#change('subscribe', () => this.#party.subscribe('b1', topics))
+      await this.#change('unsubscribe', () => this.#party.subscribe('b1', [main]))
+    }
+    await this.#change('leave', () => this.#party.leave('a2'))
+    if (client.seesPartitions) await this.#change('partitions', async () => await this.#addPartitions())
+    await this.#change('die', async () => await this.#party.kill(second))
+  }
+
+  /** Writes new records. The group must receive them, and no other records. */
+  async getsRecords(): Promise<void> {
+    const { connection } = this.#options.observer
+    await this.#main.add(connection, { partitions: this.#partitions, records: RECORDS })
+    await this.#other.add(connection, { partitions: OTHER_PARTITIONS, records: RECORDS })
+    await this.#party.hasAll([this.#main, this.#other])
+  }
+
+  /** Checks that the group has not rebalanced since it settled. */
+  async rests(): Promise<void> {
+    await this.#party.rests()
+  }
+
+  /** Checks the group after a restart of the broker: it receives new records, and has the same members. */
+  async goesOn(): Promise<void> {
+    await this.getsRecords()
+    if (this.#options.client.outlivesBroker) await this.#party.rests()
+    else await this.#party.settled({ partitions: this.#owned() })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#party[Symbol.asyncDispose]()
+  }
+
+  async #addPartitions(): Promise<void> {
+    const { observer, group } = this.#options
+    await addPartitions(observer.connection, { name: `${group}.main`, count: PARTITIONS_LATER })
+    this.#partitions = PARTITIONS_LATER
+  }
+
+  #load(): Load {
+    return new Load(this.#options.observer, [
+      { feed: this.#main, partitions: () => this.#partitions },
+      { feed: this.#other, partitions: () => OTHER_PARTITIONS },
+    ])
+  }
+
+  async #change(what: Change, make: () => unknown): Promise<void> {
+    const { log, group, client } = this.#options
+    const isQuiet = client.commitsEarly && what !== 'join' && what !== 'partitions'
+    await using _load = isQuiet ? null : this.#load()
+    await (isQuiet ? this.getsRecords() : systemTimers.sleep(BEFORE_MS))
+    const { round } = await this.#party.rests()
+    const startMs = systemClock.monotonicMs()
+    await make()
+    const { least: rounds, most: roundsMax } = this.#roundsOf(what)
+    await this.#party.settled({ partitions: this.#owned(), rounds, roundsMax, after: what })
+    const tookMs = Math.round(systemClock.monotonicMs() - startMs)
+    log?.(`${group}: ${what} settled after ${tookMs} ms`)
+    await (isQuiet ? this.getsRecords() : this.#party.hasAll([this.#main, this.#other]))
+    const after = await this.#party.rests()
+    this.changes.push({ what, rounds: after.round - round, tookMs })
+  }
+
+  #roundsOf(what: Change): { readonly least: number; readonly most: number } {
+    const isSubscription = what === 'subscribe' || what === 'unsubscribe'
+    if (isSubscription && !this.#options.client.resubscribes) return LEAVE_AND_JOIN[this.#rebalance]
+    return ROUNDS[this.#rebalance][what]
+  }
+
+  #owned(): string[] {
+    return [...this.#main.partitions(this.#partitions), ...this.#other.partitions(OTHER_PARTITIONS)]
+  }
+}

@@ -1,0 +1,39 @@
+/** Continuous load while groups change: writes one record after another to each partition of some topics. */
+import { systemTimers } from '@ottla/base/time'
+import type { GroupObserver } from './group-view.ts'
+import type { TopicFeed } from './topic-feed.ts'
+
+/** The pause between two records of a partition. The time that the broker needs comes on top. */
+const PAUSE_MS = 100
+
+export interface Loaded {
+  readonly feed: TopicFeed
+  /** Called before each record. */
+  readonly partitions: () => number
+}
+
+export class Load implements AsyncDisposable {
+  readonly #ending = new AbortController()
+  readonly #running: Promise<void>
+
+  constructor(observer: GroupObserver, topics: readonly Loaded[]) {
+    this.#running = this.#run(observer, topics)
+    // The caller gets an error when it disposes the load. Until then, a rejection must not end the process.
+    this.#running.catch(() => {})
+  }
+
+  /** Resolves when no record is in flight. Rejects if the broker refused a record. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#ending.abort()
+    await this.#running
+  }
+
+  async #run(observer: GroupObserver, topics: readonly Loaded[]): Promise<void> {
+    const { signal } = this.#ending
+    while (!signal.aborted) {
+      for (const { feed, partitions } of topics)
+        await feed.add(observer.connection, { partitions: partitions(), records: 1 })
+      await systemTimers.sleep(PAUSE_MS, { signal }).catch(() => {})
+    }
+  }
+}

@@ -1,0 +1,278 @@
+/**
+ * One group of foreign members under test. Checks that the right members own the right partitions, that the group
+ * settles in the expected number of rounds, and that it receives every record exactly once.
+ */
+import assert from 'node:assert/strict'
+import type { JoinCommand, MemberTimes } from '../../support/clients/member-commands.ts'
+import type { GroupClient, Rebalance } from './clients.ts'
+import { committedOffsets, type GroupObserver, type GroupView } from './group-view.ts'
+import { type Delivery, MemberProcess, type Program } from './member-process.ts'
+import type { Ownership } from './ownership.ts'
+import type { TopicFeed } from './topic-feed.ts'
+import { type Looked, waitUntil } from './wait-until.ts'
+
+/** Long enough that a busy machine does not expel members, and short enough for a test. */
+export const SESSION_MS = 6000
+export const HEARTBEAT_MS = 200
+const METADATA_AGE_MS = 200
+export const QUICK_TIMES: MemberTimes = {
+  sessionTimeoutMs: SESSION_MS,
+  heartbeatMs: HEARTBEAT_MS,
+  metadataAgeMs: METADATA_AGE_MS,
+}
+
+/** The number of faults in an error message. */
+const FAULTS_SHOWN_MAX = 5
+
+export interface PartyOptions {
+  readonly observer: GroupObserver
+  readonly bootstrap: string
+  readonly group: string
+  readonly rebalance: Rebalance
+  readonly assignor: string
+  /** As in the description of the client. Default: false. */
+  readonly rereads?: boolean
+  /** Default: short intervals. */
+  readonly times?: MemberTimes
+}
+
+export interface Settled {
+  /** The change before, for the error message. */
+  readonly after?: string
+  /** All partitions that must have an owner, as `topic-partition`. */
+  readonly partitions: readonly string[]
+  /** The exact number of rounds since the group settled before. Default: not checked. */
+  readonly rounds?: number
+  /** More rounds are allowed if members notice a change themselves, at different times. Default: `rounds`. */
+  readonly roundsMax?: number
+  /** The client ids of all members. Default: the members that joined through this object. */
+  readonly clients?: readonly string[]
+  /** How long to wait. Default: as for other states. */
+  readonly waitMs?: number
+}
+
+export class Party implements AsyncDisposable {
+  readonly #options: PartyOptions
+  readonly #processes: MemberProcess[] = []
+  readonly #members = new Map<string, MemberProcess>()
+  readonly #deliveries = new Deliveries()
+  readonly #ownership: Ownership
+  #round = 0
+  /** The last change may still cause rounds up to this one. */
+  #roundMax = 0
+
+  constructor(options: PartyOptions) {
+    this.#options = options
+    const rereads = options.rereads === true || options.rebalance === 'eager'
+    this.#ownership = options.observer.follow(options.group, { rereads })
+  }
+
+  /** The round in which the group settled last. */
+  get round(): number {
+    return this.#round
+  }
+
+  /** The number of records that came again because they were not committed in time. */
+  get repeated(): number {
+    return this.#deliveries.repeated
+  }
+
+  /** The generations or epochs since the first member joined. */
+  get rounds(): Ownership['rounds'] {
+    return this.#ownership.rounds
+  }
+
+  static of(client: GroupClient, options: Omit<PartyOptions, 'rebalance'>): Party {
+    return new Party({ ...options, rebalance: client.assignors[options.assignor]!, rereads: client.rereads })
+  }
+
+  start(program: Program): MemberProcess {
+    const process = new MemberProcess(program)
+    this.#processes.push(process)
+    return process
+  }
+
+  join(process: MemberProcess, members: readonly string[], topics: readonly string[]): void {
+    const { group, assignor, times = QUICK_TIMES } = this.#options
+    for (const member of members) {
+      const command: JoinCommand = { do: 'join', member, group, topics, assignor, ...times }
+      process.send(command)
+      this.#members.set(member, process)
+    }
+  }
+
+  leave(member: string): void {
+    this.#members.get(member)!.send({ do: 'leave', member })
+    this.#members.delete(member)
+  }
+
+  subscribe(member: string, topics: readonly string[]): void {
+    this.#members.get(member)!.send({ do: 'subscribe', member, topics })
+  }
+
+  /** Kills a process with all of its members. */
+  async kill(process: MemberProcess): Promise<void> {
+    for (const [member, owner] of this.#members) if (owner === process) this.#members.delete(member)
+    await process.kill()
+  }
+
+  /** Resolves when the members own these partitions, and each partition has one owner. */
+  async settled(wanted: Settled): Promise<GroupView> {
+    const { group } = this.#options
+    const { rounds, roundsMax, after = 'joining' } = wanted
+    const least = this.#round + (rounds ?? 0)
+    const view = await waitUntil(
+      `group ${group} settle`,
+      async () => this.#look(await this.#view(), wanted, least),
+      wanted.waitMs,
+    )
+    const most = rounds === undefined ? view.round : this.#round + (roundsMax ?? rounds)
+    assert(
+      view.round <= most,
+      `Group ${group} settles in the fewest rounds after ${after}: in ${view.round}, not ${most}`,
+    )
+    this.#round = view.round
+    this.#roundMax = Math.max(most, view.round)
+    return view
+  }
+
+  /**
+   * Checks that the group has not rebalanced since it settled. Rounds that the last change may still cause are allowed.
+   */
+  async rests(): Promise<GroupView> {
+    const { group } = this.#options
+    const isLate = this.#roundMax > this.#round
+    const view = isLate
+      ? await waitUntil(`group ${group} rest`, async () => stableOr(await this.#view()))
+      : await this.#view()
+    const { state, round } = view
+    const expected = { state: 'Stable', round: Math.min(Math.max(round, this.#round), this.#roundMax) }
+    assert.deepEqual({ state, round }, expected, `Group ${group} rests`)
+    this.#round = round
+    return view
+  }
+
+  /**
+   * Resolves when every record that was written until now has arrived and is committed. Throws if a partition had two
+   * owners, if a record came to a member that did not own its partition, or if it came again after it was committed. A
+   * record that was not committed may come again after a rebalance.
+   */
+  async hasAll(feeds: readonly TopicFeed[]): Promise<void> {
+    const values = feeds.flatMap((feed) => feed.values)
+    const ends = feeds.flatMap((feed) => [...feed.ends])
+    await this.#untilDelivered(values)
+    await this.#untilCommitted(ends)
+    await this.#options.observer.catchUp()
+    const faults = [...this.#ownership.faults, ...this.#deliveries.faults(this.#ownership)]
+    const some = faults.slice(0, FAULTS_SHOWN_MAX)
+    assert.deepEqual(some, [], `Group ${this.#options.group} gets each record once: ${faults.length} faults`)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#processes.map(async (process) => await process[Symbol.asyncDispose]()))
+  }
+
+  async #view(): Promise<GroupView> {
+    const { observer, group, rebalance } = this.#options
+    return await observer.view(group, { isConsumer: rebalance === 'consumer' })
+  }
+
+  async #untilDelivered(values: readonly string[]): Promise<void> {
+    await waitUntil(`${values.length} records at group ${this.#options.group}`, async () => {
+      this.#deliveries.take(this.#processes)
+      const missing = this.#deliveries.missing(values)
+      if (missing.length === 0) return { found: true }
+      return { missing: `${missing.length} are missing, as ${missing[0]} ${this.#failures()}` }
+    })
+  }
+
+  async #untilCommitted(ends: readonly (readonly [partition: string, offset: number])[]): Promise<void> {
+    const { observer, group } = this.#options
+    await waitUntil(`the commits of group ${group}`, async () => {
+      const committed = await committedOffsets(observer.connection, group)
+      const behind = ends.find(([partition, end]) => (committed.get(partition) ?? -1) < end)
+      if (behind === undefined) return { found: true }
+      return { missing: `${behind[0]} is at ${committed.get(behind[0])}, not ${behind[1]} ${this.#failures()}` }
+    })
+  }
+
+  #look(view: GroupView, { partitions, clients }: Settled, least: number): Looked<GroupView> {
+    const { state, round, members } = view
+    const present = members.map(({ clientId }) => clientId).sort()
+    const owned = members.flatMap((member) => member.partitions).sort()
+    const expected = clients ?? [...this.#members.keys()]
+    const isComplete = isSame(present, [...expected].sort()) && isSame(owned, [...partitions].sort())
+    if (state === 'Stable' && round >= least && isComplete) return { found: view }
+    const there = `${present.join(' ')} own ${owned.join(' ')}`
+    return { missing: `it is ${state} in round ${round} of ${least}, ${there} ${this.#failures()}` }
+  }
+
+  #failures(): string {
+    return this.#processes.map(({ failures }) => failures).join('')
+  }
+}
+
+function stableOr(view: GroupView): Looked<GroupView> {
+  return view.state === 'Stable' ? { found: view } : { missing: `it is ${view.state} in round ${view.round}` }
+}
+
+function isSame(left: readonly string[], right: readonly string[]): boolean {
+  return left.length === right.length && left.every((value, index) => value === right[index])
+}
+
+interface Account {
+  readonly member: string
+  readonly partition: string
+  readonly offset: number
+  times: number
+}
+
+/**
+ * Records what the members of a group received, and finds faults: records that are missing, and records that came too
+ * often, because the member did not own the partition or the record was already committed.
+ */
+class Deliveries {
+  readonly #taken = new Map<MemberProcess, number>()
+  readonly #values = new Set<string>()
+  /** By member, partition and offset. */
+  readonly #accounts = new Map<string, Account>()
+  #count = 0
+
+  /** Takes the records since the last call. */
+  take(processes: Iterable<MemberProcess>): void {
+    for (const process of processes) {
+      const from = this.#taken.get(process) ?? 0
+      for (const delivery of process.deliveries.slice(from)) this.#takeOne(delivery)
+      this.#taken.set(process, process.deliveries.length)
+    }
+  }
+
+  /** The number of repeated records. A group may deliver a record again if it was not committed in time. */
+  get repeated(): number {
+    return this.#count - this.#values.size
+  }
+
+  missing(values: readonly string[]): string[] {
+    return values.filter((value) => !this.#values.has(value))
+  }
+
+  /** One sentence for each fault. `ownership` must have read the coordinator's log to its end. */
+  faults(ownership: Ownership): string[] {
+    return [...this.#accounts.values()]
+      .filter((account) => account.times > ownership.deliveriesMax(account.member, account))
+      .map((account) => {
+        const max = ownership.deliveriesMax(account.member, account)
+        return `${account.partition}@${account.offset} came ${account.times} times to ${account.member}, not ${max}`
+      })
+  }
+
+  #takeOne({ member, record: [topic, index, offset, value] }: Delivery): void {
+    const partition = `${topic}-${index}`
+    const key = `${member} ${partition} ${offset}`
+    const account = this.#accounts.get(key)
+    if (account === undefined) this.#accounts.set(key, { member, partition, offset, times: 1 })
+    else account.times++
+    this.#values.add(value)
+    this.#count++
+  }
+}

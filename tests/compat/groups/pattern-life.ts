@@ -1,0 +1,100 @@
+/**
+ * The life of one group under continuous load whose members subscribe to a pattern: a matching topic is created, and
+ * another one is deleted. The group must notice each change in the smallest number of rounds, and receive every record.
+ */
+import { systemClock } from '@ottla/base/time'
+import { createTopic } from '../../support/cluster.ts'
+import type { Rebalance } from './clients.ts'
+import type { LifeOptions, LivedChange } from './life.ts'
+import { Load } from './load.ts'
+import { Party } from './party.ts'
+import { deleteTopic } from './topic-changes.ts'
+import { TopicFeed } from './topic-feed.ts'
+
+const PARTITIONS = 2
+/**
+ * Members of classic groups look for topics themselves. In the worst case the group rebalances once for each of the two
+ * members, and a cooperative group once more to hand over partitions. For KIP-848 the broker notices the topic.
+ */
+const ROUNDS_MAX: Readonly<Record<Rebalance, number>> = { eager: 2, cooperative: 3, consumer: 1 }
+/**
+ * For KIP-848 a deleted topic changes the group's metadata at once. It leaves the resolved pattern when the broker resolves that again,
+ * which happens if any topic has been created, and at most every 10 s. That is a second epoch.
+ */
+export const DELETION_EPOCHS_MAX = 2
+
+class PatternLife implements AsyncDisposable {
+  readonly #options: LifeOptions
+  readonly #party: Party
+  readonly #first: TopicFeed
+  readonly #second: TopicFeed
+  readonly changes: LivedChange[] = []
+
+  constructor(options: LifeOptions) {
+    this.#options = options
+    this.#party = Party.of(options.client, options)
+    this.#first = new TopicFeed(`${options.group}.1`)
+    this.#second = new TopicFeed(`${options.group}.2`)
+  }
+
+  /** Resolves when the group has settled with the first topic. */
+  async begin(): Promise<void> {
+    const { client, bootstrap, group } = this.#options
+    await this.#create(`${group}.1`)
+    const pattern = `^${group.replaceAll('.', '[.]')}[.].*`
+    for (const member of ['a', 'b']) this.#party.join(this.#party.start(client.program(bootstrap)), [member], [pattern])
+    await this.#party.settled({ partitions: this.#first.partitions(PARTITIONS) })
+  }
+
+  async seesCreation(): Promise<void> {
+    await using _load = this.#load(this.#first)
+    const both = [this.#first, this.#second]
+    await this.#change('create', both, async () => {
+      await this.#create(`${this.#options.group}.2`)
+      await this.#second.add(this.#options.observer.connection, { partitions: PARTITIONS, records: 1 })
+    })
+  }
+
+  async seesDeletion(): Promise<void> {
+    const { observer, group } = this.#options
+    await this.#party.hasAll([this.#first])
+    await using _load = this.#load(this.#second)
+    await this.#change('delete', [this.#second], async () => await deleteTopic(observer.connection, `${group}.1`))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#party[Symbol.asyncDispose]()
+  }
+
+  async #create(name: string): Promise<void> {
+    await createTopic(this.#options.observer.connection, { name, partitions: PARTITIONS })
+  }
+
+  #load(feed: TopicFeed): Load {
+    return new Load(this.#options.observer, [{ feed, partitions: () => PARTITIONS }])
+  }
+
+  async #change(what: 'create' | 'delete', left: readonly TopicFeed[], make: () => Promise<void>): Promise<void> {
+    const { client, assignor } = this.#options
+    const { round } = await this.#party.rests()
+    const startMs = systemClock.monotonicMs()
+    await make()
+    const partitions = left.flatMap((feed) => feed.partitions(PARTITIONS))
+    const rebalance = client.assignors[assignor]!
+    const roundsMax = what === 'delete' && rebalance === 'consumer' ? DELETION_EPOCHS_MAX : ROUNDS_MAX[rebalance]
+    await this.#party.settled({ partitions, rounds: 1, roundsMax, after: what })
+    const tookMs = Math.round(systemClock.monotonicMs() - startMs)
+    await this.#party.hasAll(left)
+    const after = await this.#party.rests()
+    this.changes.push({ what, rounds: after.round - round, tookMs })
+  }
+}
+
+/** Resolves with the measurements of each change. */
+export async function livePattern(options: LifeOptions): Promise<readonly LivedChange[]> {
+  await using life = new PatternLife(options)
+  await life.begin()
+  await life.seesCreation()
+  if (options.client.seesDeletions) await life.seesDeletion()
+  return life.changes
+}

@@ -1,0 +1,174 @@
+/**
+ * Runs the commands of docs/moving.md as they are printed: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
+ * and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It starts without local state each time,
+ * and half of the orders are paid only after the next move.
+ *
+ * Passes if each paid order is in the result exactly once, and the totals of each customer count up without a gap or a duplicate.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { realpath } from 'node:fs/promises'
+import { systemTimers } from '@ottla/base/time'
+import { type Client, openClient } from '@ottla/client'
+import { alterQuotas, createAcls, createTopics, listQuotas, setUserCredential } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readTopic } from '@ottla/client/testing/whole-topic.ts'
+import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
+import { SecuredCluster } from '../../chaos/secured/secured-cluster.ts'
+import { CertificateAuthority } from '../../support/certificates.ts'
+import { OTTLA, REPOSITORY, succeed } from '../../support/processes.ts'
+import { storeSettings } from '../../support/secured-broker.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { jvmProgram } from '../foreign/toolchains.ts'
+import { waitUntil } from '../groups/wait-until.ts'
+import { SecuredKafka } from './secured-kafka.ts'
+
+const ORDERS = 200
+const CUSTOMERS = 7
+const POLL_MS = 1000
+const WAIT_MS = 240_000
+const USERS = { link: 'link-secret', shop: 'shop-secret', [ADMIN.username]: ADMIN.password }
+
+const page = readFileSync(`${REPOSITORY}docs/moving.md`, 'utf8')
+const blocks = Array.from(page.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block!)
+const shop = await jvmProgram('Shop', [])
+using directory = new TempDirectory('guide')
+using authority = await CertificateAuthority.make()
+await using kafka = await SecuredKafka.make(authority)
+const settings = ['offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
+await kafka.start()
+await using ottla = await SecuredCluster.start(authority, [authority], { settings })
+let [ordered, paid] = [0, 0]
+
+await prepare()
+await runShop(
+  kafka.bootstrap,
+  () => openClient({ bootstrap: kafka.plaintext }),
+  async () => {
+    for (const step of ['acl add', 'link create', 'user set', 'link describe']) await follow(step)
+  },
+)
+await follow('link promote')
+await runShop(
+  ottla.bootstrap,
+  () => ottla.openClient([authority]),
+  async () => {
+    await follow('link verify')
+    await using client = await ottla.openClient([authority])
+    assert.deepEqual(
+      (await listQuotas(client)).map(({ entity }) => entity),
+      [{ user: 'shop' }],
+    )
+  },
+)
+await follow('topic export')
+await kafka.shutDown()
+await follow(
+  'KAFKA_LOG_DIR',
+  kafka.logDirectories.map((path) => ({ KAFKA_LOG_DIR: path })),
+)
+await kafka.start()
+await follow('reset-offsets')
+// The second start reads the leader epochs that the first one has committed.
+for (let start = 0; start < 2; start++) await runShop(kafka.bootstrap, () => openClient({ bootstrap: kafka.plaintext }))
+assert.deepEqual(blocks, [], 'All commands of the page were run')
+console.log(`Passed: ${paid} paid orders, each once`)
+
+/** Runs the next block of the page, once for each environment. */
+async function follow(expected: string, environments: readonly Record<string, string>[] = [{}]): Promise<void> {
+  const block = blocks.shift()!
+  assert.ok(block.includes(expected), `The next commands of the page have "${expected}": ${block}`)
+  const script = block.replaceAll('kafka1:9092', kafka.bootstrap).replaceAll('new:9092', ottla.bootstrap)
+  for (const environment of environments) {
+    const env = { PATH: `${directory.of('bin')}:${process.env['PATH']}`, ...environment }
+    const { output, errors } = await succeed('bash', ['-ec', script], { cwd: directory.path, env, timeoutMs: WAIT_MS })
+    console.log(`$ ${block.trim()}\n${output}${errors}`)
+  }
+}
+
+/** What an operator has before the first step: users, their files, and the topics and ACLs of the application. */
+async function prepare(): Promise<void> {
+  mkdirSync(directory.of('bin'))
+  symlinkSync(await realpath(OTTLA), directory.of('bin', 'ottla'))
+  directory.write('shop.password', [USERS.shop])
+  for (const [file, user] of Object.entries({ old: ADMIN.username, new: ADMIN.username, link: 'link', shop: 'shop' })) {
+    const module = 'org.apache.kafka.common.security.scram.ScramLoginModule'
+    directory.write(`${file}.properties`, [
+      'security.protocol=sasl_ssl',
+      `sasl.mechanism=${MECHANISM}`,
+      `sasl.jaas.config=${module} required username="${user}" password="${USERS[user]}";`,
+      ...storeSettings({ trustStore: authority.cert }),
+    ])
+  }
+  await using client = await openClient({ bootstrap: kafka.plaintext })
+  for (const [user, password] of Object.entries(USERS)) {
+    await setUserCredential(client, { user, password, mechanism: MECHANISM })
+  }
+  const names = ['orders', 'payments', 'shop-paid', 'shop-totals']
+  const topics = names.map((name) => ({ name, partitions: 2, replicationFactor: 3 }))
+  const all = {
+    principal: 'User:shop',
+    host: '*',
+    permission: 'allow',
+    patternType: 'prefixed',
+    operation: 'all',
+  } as const
+  const acls = [
+    ...['orders', 'payments', 'shop'].map((resourceName) => ({ ...all, resourceType: 'topic', resourceName }) as const),
+    ...(['group', 'transactionalId'] as const).map((resourceType) => ({ ...all, resourceType, resourceName: 'shop' })),
+  ]
+  for (const { error } of [...(await createTopics(client, topics)), ...(await createAcls(client, acls))])
+    assert.ifError(error)
+  assert.deepEqual(await alterQuotas(client, [{ entity: { user: 'shop' }, values: { producer_byte_rate: 1e8 } }]), [
+    null,
+  ])
+}
+
+/** Runs the application until it has processed more orders. `meanwhile` runs between two halves of them. */
+async function runShop(bootstrap: string, open: () => Promise<Client>, meanwhile = async () => {}): Promise<void> {
+  using state = new TempDirectory('shop-state')
+  await using client = await open()
+  const [command, ...words] = [...shop, directory.of('shop.properties'), bootstrap, state.path]
+  const child = spawn(command!, ['-Xmx256m', ...words], { stdio: ['pipe', 'inherit', 'inherit'] })
+  const exited = once(child, 'exit')
+  try {
+    await write(client)
+    await untilProcessed(client)
+    await meanwhile()
+    await write(client)
+    await untilProcessed(client)
+  } finally {
+    child.stdin.end()
+  }
+  assert.deepEqual(await exited, [0, null])
+  await untilProcessed(client)
+  console.log(`The application has processed ${paid} paid orders\n`)
+}
+
+async function write(client: Client): Promise<void> {
+  await using producer = new Producer(client)
+  const sent = []
+  for (const end = ordered + ORDERS; ordered < end; ordered++) {
+    sent.push(producer.send('orders', { key: String(ordered), value: `customer-${ordered % CUSTOMERS}` }))
+  }
+  for (; paid < ordered - ORDERS / 2; paid++) sent.push(producer.send('payments', { key: String(paid), value: '1' }))
+  await Promise.all(sent)
+}
+
+async function untilProcessed(client: Client): Promise<void> {
+  const read = async (topic: string) => {
+    const records = await readTopic(client, topic, { isolation: 'read_committed' })
+    return records.map(({ key, value }) => `${key} ${value}`).sort()
+  }
+  const hasAll = async () => {
+    await systemTimers.sleep(POLL_MS)
+    const totals = await read('shop-totals')
+    return totals.length >= paid ? { found: totals } : { missing: `${totals.length} of ${paid} totals` }
+  }
+  const totals = await waitUntil('the results', hasAll, WAIT_MS)
+  const ids = Array.from({ length: paid }, (_, id) => id)
+  assert.deepEqual(await read('shop-paid'), ids.map((id) => `${id} customer-${id % CUSTOMERS}`).sort())
+  assert.deepEqual(totals, ids.map((id) => `customer-${id % CUSTOMERS} ${Math.floor(id / CUSTOMERS) + 1}`).sort())
+}

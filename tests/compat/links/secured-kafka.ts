@@ -1,0 +1,77 @@
+/** Owns three brokers of Apache Kafka with an authorizer. Clients use TLS and SCRAM; the brokers use plaintext among themselves. */
+import { mkdirSync } from 'node:fs'
+import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
+import { ApacheKafka } from '../../support/apache-kafka.ts'
+import type { CertificateAuthority } from '../../support/certificates.ts'
+import { writeKeyStore } from '../../support/secured-broker.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+const JVM = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
+
+export class SecuredKafka implements AsyncDisposable {
+  readonly #directory = new TempDirectory('secured-kafka')
+  #keyStore = ''
+  /** The first one is also the controller. */
+  #brokers: ApacheKafka[] = []
+
+  static async make(authority: CertificateAuthority): Promise<SecuredKafka> {
+    const kafka = new SecuredKafka()
+    kafka.#keyStore = writeKeyStore(kafka.#directory, 'kafka', await authority.certify('kafka'))
+    return kafka
+  }
+
+  /** With TLS and SCRAM. */
+  get bootstrap(): string {
+    return this.#brokers.map(({ host, morePort }) => `${host}:${morePort}`).join(',')
+  }
+
+  /** Where everybody is a superuser. */
+  get plaintext(): string {
+    return this.#brokers[0]!.bootstrap
+  }
+
+  get logDirectories(): string[] {
+    return this.#brokers.map(({ dataDirectory }) => dataDirectory)
+  }
+
+  /** After a shutdown the brokers have their data, and other ports. */
+  async start(): Promise<void> {
+    const first = await this.#start(1)
+    const controller = { id: 1, port: first.controllerPort }
+    this.#brokers = [first, ...(await Promise.all([2, 3].map((id) => this.#start(id, controller))))]
+  }
+
+  async shutDown(): Promise<void> {
+    for (const broker of this.#brokers.toReversed()) await broker.stop()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const broker of this.#brokers) await broker.kill()
+    this.#directory[Symbol.dispose]()
+  }
+
+  async #start(id: number, controller?: { id: number; port: number }): Promise<ApacheKafka> {
+    const directory = this.#directory.of(String(id))
+    mkdirSync(directory, { recursive: true })
+    const scram = 'org.apache.kafka.common.security.scram.ScramLoginModule required;'
+    const settings = {
+      'node.id': String(id),
+      'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECURED:SASL_SSL',
+      'sasl.enabled.mechanisms': MECHANISM,
+      [`listener.name.secured.${MECHANISM.toLowerCase()}.sasl.jaas.config`]: scram,
+      'ssl.keystore.type': 'PEM',
+      'ssl.keystore.location': this.#keyStore,
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': `User:ANONYMOUS;User:${ADMIN.username}`,
+      'auto.create.topics.enable': 'false',
+      'group.initial.rebalance.delay.ms': '0',
+      'log.cleaner.dedupe.buffer.size': '2097152',
+      'offsets.topic.num.partitions': '3',
+      'offsets.topic.replication.factor': '3',
+      'transaction.state.log.num.partitions': '3',
+      'transaction.state.log.replication.factor': '3',
+      'broker.session.timeout.ms': '30000',
+    }
+    return await ApacheKafka.start({ directory, settings, controller, moreListener: 'SECURED', jvm: JVM })
+  }
+}

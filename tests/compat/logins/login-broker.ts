@@ -1,0 +1,138 @@
+/**
+ * Owns a broker that wants a login on each of its listeners, one with TLS and one without, and an identity provider. Both sides of
+ * a login are made here: what the broker knows, and what a client gets to log in with.
+ */
+import type { BrokerProcess } from '../../support/broker-process.ts'
+import { CertificateAuthority } from '../../support/certificates.ts'
+import { freePorts } from '../../support/etcd-process.ts'
+import { IdentityProvider, PROVIDER_CLIENT } from '../../support/identity-provider.ts'
+import { startSecured, storeSettings } from '../../support/secured-broker.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+export const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
+export type Mechanism = (typeof MECHANISMS)[number]
+
+/** What a client needs to log in. */
+export interface Login {
+  readonly bootstrap: string
+  readonly mechanism: Mechanism
+  /** The path of the authority that has signed the broker's certificate. Null: without TLS. */
+  readonly ca: string | null
+  readonly username: string
+  readonly password: string
+  /** Of the identity provider, for OAUTHBEARER. */
+  readonly token: string
+  /** Where clients that fetch their token get the same one. */
+  readonly tokenUrl: string
+  /** The path of a file with the same login as Kafka's client properties. */
+  readonly properties: string
+}
+
+const USER = PROVIDER_CLIENT.id
+const PASSWORD = 'right-secret'
+const WRONG = 'wrong-secret'
+/** None of them may be in the log. */
+const SECRETS: readonly string[] = [PASSWORD, WRONG, PROVIDER_CLIENT.secret]
+const MODULES = 'org.apache.kafka.common.security'
+
+export class LoginBroker implements AsyncDisposable {
+  readonly #stack: AsyncDisposableStack
+  readonly #directory: TempDirectory
+  readonly #authority: CertificateAuthority
+  readonly #provider: IdentityProvider
+  readonly #ports: readonly number[]
+  readonly broker: BrokerProcess
+  #logins = 0
+
+  static async start(): Promise<LoginBroker> {
+    await using stack = new AsyncDisposableStack()
+    const directory = stack.use(new TempDirectory('logins'))
+    const authority = stack.use(await CertificateAuthority.make())
+    const provider = stack.use(await IdentityProvider.start())
+    const ports = await freePorts(2)
+    const settings = [
+      `sasl.enabled.mechanisms=${MECHANISMS.join(',')}`,
+      ...['sasl_plaintext', 'sasl_ssl'].map(
+        (name) => `listener.name.${name}.plain.sasl.jaas.config=PlainLoginModule required user_${USER}="${PASSWORD}";`,
+      ),
+      `sasl.oauthbearer.jwks.endpoint.url=${provider.urlOf('keys')}`,
+      'sasl.oauthbearer.expected.audience=kafka',
+      'group.initial.rebalance.delay.ms=0',
+      `super.users=User:${USER}`,
+    ]
+    const users = directory.write('users.scram', [
+      ...(['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const).map((name) => `${name}=[name=${USER},password=${PASSWORD}]`),
+    ])
+    const listeners = [`SASL_SSL://127.0.0.1:${ports[1]}`, `SASL_PLAINTEXT://127.0.0.1:${ports[0]}`]
+    const args = ['--add-scram', users]
+    const broker = stack.use(await startSecured({ directory, authority, listeners, settings, args }))
+    return new LoginBroker({ stack: stack.move(), directory, authority, provider, ports, broker })
+  }
+
+  private constructor(parts: {
+    stack: AsyncDisposableStack
+    directory: TempDirectory
+    authority: CertificateAuthority
+    provider: IdentityProvider
+    ports: readonly number[]
+    broker: BrokerProcess
+  }) {
+    this.#stack = parts.stack
+    this.#directory = parts.directory
+    this.#authority = parts.authority
+    this.#provider = parts.provider
+    this.#ports = parts.ports
+    this.broker = parts.broker
+  }
+
+  /** A wrong login has another password, or a token that is for another service. */
+  login(mechanism: Mechanism, { hasTls, isRight }: { hasTls: boolean; isRight: boolean }): Login {
+    const ca = hasTls ? this.#authority.cert : null
+    const password = isRight ? PASSWORD : WRONG
+    const tokenUrl = this.#provider.urlOf(isRight ? 'token' : 'token-for-others')
+    const name = `client-${this.#logins++}.properties`
+    return {
+      bootstrap: `127.0.0.1:${this.#ports[hasTls ? 1 : 0]}`,
+      mechanism,
+      ca,
+      username: USER,
+      password,
+      token: this.#provider.token(USER, isRight ? {} : { aud: 'others' }),
+      tokenUrl,
+      properties: this.#directory.write(name, propertiesOf({ mechanism, ca, password, tokenUrl })),
+    }
+  }
+
+  /** The secrets of all logins that the log shows. */
+  secretsInLog(): readonly string[] {
+    const log = this.broker.logLines.join('\n')
+    // Each token has a header and a signature; all begin with this.
+    return [...SECRETS, 'eyJ'].filter((secret) => log.includes(secret))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#stack[Symbol.asyncDispose]()
+  }
+}
+
+function propertiesOf(login: Pick<Login, 'mechanism' | 'ca' | 'password' | 'tokenUrl'>): string[] {
+  const { mechanism, ca, password, tokenUrl } = login
+  const tls = ca === null ? [] : storeSettings({ trustStore: ca })
+  const common = [
+    `security.protocol=${ca === null ? 'SASL_PLAINTEXT' : 'SASL_SSL'}`,
+    ...tls,
+    `sasl.mechanism=${mechanism}`,
+  ]
+  if (mechanism !== 'OAUTHBEARER') {
+    const module = mechanism === 'PLAIN' ? 'plain.PlainLoginModule' : 'scram.ScramLoginModule'
+    return [...common, `sasl.jaas.config=${MODULES}.${module} required username="${USER}" password="${password}";`]
+  }
+  return [
+    ...common,
+    `sasl.oauthbearer.token.endpoint.url=${tokenUrl}`,
+    `sasl.oauthbearer.client.credentials.client.id=${PROVIDER_CLIENT.id}`,
+    `sasl.oauthbearer.client.credentials.client.secret=${PROVIDER_CLIENT.secret}`,
+    `sasl.login.callback.handler.class=${MODULES}.oauthbearer.OAuthBearerLoginCallbackHandler`,
+    `sasl.jaas.config=${MODULES}.oauthbearer.OAuthBearerLoginModule required;`,
+  ]
+}

@@ -1,0 +1,66 @@
+/** One client, one mechanism, with or without TLS: logs in rightly and wrongly, and looks into the broker's log. */
+import type { BrokerProcess } from '../../support/broker-process.ts'
+import type { LoginBroker, Mechanism } from './login-broker.ts'
+import type { LoginClient } from './login-clients.ts'
+
+export interface Trial {
+  readonly client: LoginClient
+  readonly mechanism: Mechanism
+  readonly hasTls: boolean
+}
+
+export interface TrialResult {
+  /** From the start of the client until it had written and read. */
+  readonly exchangeMs: number
+  /** From the start of the client until it told its error. */
+  readonly refusedMs: number
+  /** From the broker's line in the log until the client told its error. */
+  readonly toldMs: number
+  readonly error: string
+  /** Empty if everything was as it should be. */
+  readonly faults: readonly string[]
+}
+
+export function trialsOf(clients: readonly LoginClient[]): Trial[] {
+  return clients.flatMap((client) =>
+    client.mechanisms.flatMap((mechanism) => [false, true].map((hasTls) => ({ client, mechanism, hasTls }))),
+  )
+}
+
+export const nameOf = ({ client, mechanism, hasTls }: Trial): string =>
+  `${client.name} ${mechanism} ${hasTls ? 'with' : 'without'} TLS`
+
+export async function tryLogin({ client, mechanism, hasTls }: Trial, broker: LoginBroker): Promise<TrialResult> {
+  const faults: string[] = []
+  // The wrong login is first: kafkajs goes on with a password that was right.
+  const before = broker.broker.logLines.length
+  const wrong = broker.login(mechanism, { hasTls, isRight: false })
+  const wrongMs = performance.now()
+  const logged = refusalIn(broker.broker, before)
+  const error = await client.refusal(wrong)
+  const refusedAtMs = performance.now()
+  const isSeen = client.isBlindTo !== mechanism
+  if (isSeen && !client.words.test(error)) faults.push(`the client says: ${error}`)
+  const { line, atMs } = await logged
+  if (!line.includes(`user "${wrong.username}" at 127.0.0.1`)) faults.push(`the log says: ${line}`)
+  const toldMs = refusedAtMs - atMs
+
+  const right = broker.login(mechanism, { hasTls, isRight: true })
+  const topic = nameOf({ client, mechanism, hasTls }).replaceAll(/[^a-zA-Z0-9]+/g, '-')
+  const rightMs = performance.now()
+  const read = await client.exchange(right, topic, 'written')
+  const exchangeMs = performance.now() - rightMs
+  if (read.join() !== 'written') faults.push(`the client has read: ${read.join()}`)
+  const secrets = broker.secretsInLog()
+  if (secrets.length > 0) faults.push(`the log has ${secrets.join(' and ')}`)
+  return { exchangeMs, refusedMs: refusedAtMs - wrongMs, toldMs, error, faults }
+}
+
+/** The first warning after the first `from` lines. */
+async function refusalIn(broker: BrokerProcess, from: number): Promise<{ line: string; atMs: number }> {
+  for (let seen = from; ; seen++) {
+    const [text] = await broker.logLinesFrom(seen, 1)
+    const { level, message } = JSON.parse(text!) as { level: string; message: string }
+    if (level === 'warn') return { line: message, atMs: performance.now() }
+  }
+}

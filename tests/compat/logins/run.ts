@@ -1,0 +1,45 @@
+/**
+ * Lets each client log in with each mechanism that it knows, with and without TLS: `npm run interop -- logins [NAME…]`. Only
+ * trials whose names contain a NAME run. Prints a Markdown table. The exit code is 1 if something was not as it should be, or if a client
+ * told its error later than a second after the broker had refused it.
+ */
+import { chosenParts, SkipError } from '../../support/run-parts.ts'
+import { LoginBroker } from './login-broker.ts'
+import { LOGIN_CLIENTS } from './login-clients.ts'
+import { nameOf, type Trial, trialsOf, tryLogin } from './login-trial.ts'
+
+const TOLD_MS_MAX = 1_000
+const ERROR_CHARS_MAX = 90
+
+async function main(wanted: readonly string[]): Promise<number> {
+  const trials = chosenParts(
+    trialsOf(LOGIN_CLIENTS).map((trial) => ({ name: nameOf(trial), trial })),
+    wanted,
+  )
+  await using broker = await LoginBroker.start()
+  console.log('| client | mechanism | TLS | writes and reads | is refused | after the broker’s refusal | says |')
+  console.log('| --- | --- | --- | --- | --- | --- | --- |')
+  let failed = 0
+  for (const { trial } of trials) failed += (await runOne(trial, broker)) ? 0 : 1
+  console.log(`\n${trials.length} trials, ${failed} failed`)
+  return failed === 0 ? 0 : 1
+}
+
+async function runOne(trial: Trial, broker: LoginBroker): Promise<boolean> {
+  const cells = [trial.client.name, trial.mechanism, trial.hasTls ? 'yes' : 'no']
+  try {
+    await trial.client.ready?.()
+    const { exchangeMs, refusedMs, toldMs, error, faults } = await tryLogin(trial, broker)
+    const isLate = toldMs > TOLD_MS_MAX && trial.client.isBlindTo !== trial.mechanism
+    const times = [exchangeMs, refusedMs, toldMs].map((ms) => `${Math.round(ms)} ms`)
+    const said = [error.slice(0, ERROR_CHARS_MAX), ...faults, ...(isLate ? ['late'] : [])].join('; ')
+    console.log(`| ${[...cells, ...times, said].join(' | ')} |`)
+    return faults.length === 0 && !isLate
+  } catch (error) {
+    const isSkipped = error instanceof SkipError
+    console.log(`| ${[...cells, isSkipped ? 'skipped' : 'failed', '', '', String(error)].join(' | ')} |`)
+    return isSkipped
+  }
+}
+
+process.exitCode = await main(process.argv.slice(2))

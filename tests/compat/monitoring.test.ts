@@ -1,0 +1,25 @@
+/** The alert rules and the dashboard in deploy/monitoring: they can be loaded, and ask for metrics that a broker has. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { needs } from '../support/debian.ts'
+import { REPOSITORY, succeed } from '../support/processes.ts'
+
+const FOLDER = `${REPOSITORY}deploy/monitoring/`
+
+test('promtool accepts the alert rules, and they fire when they should', await needs('prometheus'), async () => {
+  await succeed('promtool', ['check', 'rules', 'alerts.yml'], { cwd: FOLDER })
+  await succeed('promtool', ['test', 'rules', 'alerts.test.yml'], { cwd: FOLDER })
+})
+
+test('each metric of the rules and of the dashboard is one of a broker', async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
+  const metrics = await (await fetch(`http://127.0.0.1:${broker.httpPort}/metrics`)).text()
+  const known = new Set([...metrics.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name))
+  for (const file of ['alerts.yml', 'dashboard.json']) {
+    const asked = readFileSync(`${FOLDER}${file}`, 'utf8').match(/\b(ottla|kafka|process)_\w+/g)!
+    const missing = asked.filter((name) => !known.has(name.replace(/_bucket$/, '')))
+    assert.deepEqual(missing, [], file)
+  }
+})

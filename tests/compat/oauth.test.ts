@@ -1,0 +1,102 @@
+/** Clients log in with tokens of an identity provider (OAUTHBEARER): our own, Java's, librdkafka and kafkajs. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { openClient } from '@ottla/client'
+import { createTopics, listTopics } from '@ottla/client/admin'
+import { AuthenticationError } from '@ottla/client/errors'
+import kafkajs from 'kafkajs'
+import { kafkaJars, kafkaObstacle } from '../support/apache-kafka.ts'
+import { CertificateAuthority } from '../support/certificates.ts'
+import { needs } from '../support/debian.ts'
+import { IdentityProvider, PROVIDER_CLIENT } from '../support/identity-provider.ts'
+import { OTTLA, PYTHON, run, succeed } from '../support/processes.ts'
+import { startSecured, storeSettings } from '../support/secured-broker.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const { Kafka, logLevel } = kafkajs
+const directory = new TempDirectory('oauth')
+after(() => directory[Symbol.dispose]())
+
+const trustIn = ({ cert }: CertificateAuthority): string =>
+  `ssl.truststore.type="PEM" ssl.truststore.location="${cert}"`
+
+const settingsOf = (authority: CertificateAuthority, provider: IdentityProvider): string[] => [
+  'sasl.enabled.mechanisms=OAUTHBEARER',
+  `sasl.oauthbearer.jwks.endpoint.url=${provider.urlOf('keys')}`,
+  'sasl.oauthbearer.expected.audience=kafka',
+  `listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=OAuthBearerLoginModule required ${trustIn(authority)};`,
+  'listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler',
+  `super.users=User:${PROVIDER_CLIENT.id}`,
+]
+
+test('clients of four kinds log in with a token, and a token for somebody else is refused', {
+  ...(await needs('python3-confluent-kafka', 'openssl')),
+}, async (t) => {
+  using authority = await CertificateAuthority.make()
+  await using provider = await IdentityProvider.start(await authority.certify('provider'))
+  await using broker = await startSecured({ directory, authority, settings: settingsOf(authority, provider) })
+  const { bootstrap } = broker
+  const ssl = { ca: readFileSync(authority.cert, 'utf8') }
+  const token = (claims = {}) => provider.token(PROVIDER_CLIENT.id, claims)
+
+  await t.test('our library and kafkajs take a function', async () => {
+    await using client = await openClient({ bootstrap, ssl, sasl: { mechanism: 'oauthbearer', token: () => token() } })
+    await createTopics(client, [{ name: 'caves' }])
+    const oauthBearerProvider = async () => ({ value: token() })
+    const sasl = { mechanism: 'oauthbearer', oauthBearerProvider } as const
+    const other = new Kafka({ brokers: [bootstrap], ssl, sasl, logLevel: logLevel.NOTHING }).admin()
+    await other.connect()
+    assert.deepEqual(
+      await other.listTopics(),
+      await listTopics(client).then((topics) => topics.map(({ name }) => name)),
+    )
+    await other.disconnect()
+  })
+
+  await t.test('a refused token is told to the client, and its reason to the log', async () => {
+    const before = broker.logLines.length
+    const sasl = { mechanism: 'oauthbearer', token: () => token({ aud: 'web' }) } as const
+    await assert.rejects(openClient({ bootstrap, ssl, sasl }), (error: Error) => {
+      return error instanceof AuthenticationError && /with a token: \{"status":"invalid_token"\}/.test(error.message)
+    })
+    const told = (await broker.logLinesFrom(before, 1)).join('\n')
+    assert.match(
+      told,
+      /Refused the login of user ..?warehouse..? at 127\.0\.0\.1: its token is for the audience ..?web/,
+    )
+  })
+
+  await t.test('librdkafka', async () => {
+    const script = join(import.meta.dirname, '../support/clients/confluent_token.py')
+    const list = (text: string) => run(PYTHON, [script, bootstrap, authority.cert, text, `${Date.now() / 1000 + 500}`])
+    assert.equal((await list(token())).output.toString().trim(), 'caves')
+    assert.match((await list(token({ exp: 1, iat: 0 }))).errors, /invalid_token/)
+  })
+
+  const config = directory.write('client.properties', [
+    'security.protocol=SASL_SSL',
+    ...storeSettings({ trustStore: authority.cert }),
+    'sasl.mechanism=OAUTHBEARER',
+    `sasl.oauthbearer.token.endpoint.url=${provider.urlOf('token')}`,
+    `sasl.oauthbearer.client.credentials.client.id=${PROVIDER_CLIENT.id}`,
+    `sasl.oauthbearer.client.credentials.client.secret=${PROVIDER_CLIENT.secret}`,
+    'sasl.login.callback.handler.class=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler',
+    `sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required ${trustIn(authority)};`,
+  ])
+
+  await t.test('our commands get their token from the provider', async () => {
+    const { output } = await succeed(OTTLA, ['topic', 'list', '-b', bootstrap, '--command-config', config])
+    assert.match(output.toString(), /caves/)
+  })
+
+  const obstacle = kafkaObstacle()
+  await t.test('Java’s tools do so with the same file', obstacle === null ? {} : { skip: obstacle }, async () => {
+    const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${provider.urlOf('token')}`
+    const words = [allowed, '-Xmx256M', '-cp', join(await kafkaJars(), '*'), 'org.apache.kafka.tools.TopicCommand']
+    const args = ['--bootstrap-server', bootstrap, '--command-config', config, '--list']
+    const { output } = await succeed('java', [...words, ...args])
+    assert.equal(output.toString().trim(), 'caves')
+  })
+})

@@ -1,0 +1,100 @@
+/**
+ * The rights that Apache Kafka 4.4 asks for, by API: facts of its request handlers. For APIs that Ottla serves, each of them is denied
+ * once in a scenario (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without rights serves every client that has
+ * logged in.
+ */
+import type { AclOperationName, AclResourceType } from '@ottla/protocol'
+
+type Rights = { readonly [type in AclResourceType]?: readonly AclOperationName[] }
+
+const NONE: Rights = {}
+const READ_GROUP: Rights = { group: ['read'] }
+const DESCRIBE_CLUSTER: Rights = { cluster: ['describe'] }
+const OF_BROKERS: Rights = { cluster: ['clusterAction'] }
+const ALTER_CLUSTER: Rights = { cluster: ['alter'] }
+
+export const KAFKA_RIGHTS: Readonly<Record<string, Rights>> = {
+  Produce: { transactionalId: ['write'], topic: ['write'] },
+  Fetch: { topic: ['read'], cluster: ['clusterAction'] },
+  ListOffsets: { topic: ['describe'] },
+  Metadata: { topic: ['describe', 'create'], cluster: ['create', 'describe'] },
+  OffsetCommit: { group: ['read'], topic: ['read'] },
+  OffsetFetch: { group: ['describe'], topic: ['describe'] },
+  FindCoordinator: { group: ['describe'], transactionalId: ['describe'], cluster: ['clusterAction'] },
+  JoinGroup: READ_GROUP,
+  Heartbeat: READ_GROUP,
+  LeaveGroup: READ_GROUP,
+  SyncGroup: READ_GROUP,
+  DescribeGroups: { group: ['describe'] },
+  ListGroups: { cluster: ['describe'], group: ['describe'] },
+  SaslHandshake: NONE,
+  ApiVersions: NONE,
+  CreateTopics: { cluster: ['create'], topic: ['create', 'describeConfigs'] },
+  DeleteTopics: { cluster: ['delete'], topic: ['delete', 'describe'] },
+  DeleteRecords: { topic: ['delete'] },
+  InitProducerId: { transactionalId: ['write', 'twoPhaseCommit'], cluster: ['idempotentWrite'], topic: ['write'] },
+  OffsetForLeaderEpoch: { cluster: ['clusterAction'], topic: ['describe'] },
+  AddPartitionsToTxn: { cluster: ['clusterAction'], transactionalId: ['write'], topic: ['write'] },
+  AddOffsetsToTxn: { transactionalId: ['write'], group: ['read'] },
+  EndTxn: { transactionalId: ['write'] },
+  WriteTxnMarkers: { cluster: ['alter', 'clusterAction'] },
+  TxnOffsetCommit: { transactionalId: ['write'], group: ['read'], topic: ['read'] },
+  DescribeAcls: DESCRIBE_CLUSTER,
+  CreateAcls: ALTER_CLUSTER,
+  DeleteAcls: ALTER_CLUSTER,
+  DescribeConfigs: { topic: ['describeConfigs'], cluster: ['describeConfigs'], group: ['describeConfigs'] },
+  AlterConfigs: { topic: ['alterConfigs'], cluster: ['alterConfigs'], group: ['alterConfigs'] },
+  AlterReplicaLogDirs: ALTER_CLUSTER,
+  DescribeLogDirs: DESCRIBE_CLUSTER,
+  SaslAuthenticate: NONE,
+  CreatePartitions: { topic: ['alter'] },
+  CreateDelegationToken: { user: ['createTokens'] },
+  // Only the owner and the renewers of a token may renew it or let it expire.
+  RenewDelegationToken: NONE,
+  ExpireDelegationToken: NONE,
+  DescribeDelegationToken: { delegationToken: ['describe'], user: ['describeTokens'] },
+  DeleteGroups: { group: ['delete'] },
+  ElectLeaders: ALTER_CLUSTER,
+  IncrementalAlterConfigs: { topic: ['alterConfigs'], cluster: ['alterConfigs'], group: ['alterConfigs'] },
+  AlterPartitionReassignments: ALTER_CLUSTER,
+  ListPartitionReassignments: DESCRIBE_CLUSTER,
+  OffsetDelete: { group: ['delete'], topic: ['read'] },
+  DescribeClientQuotas: { cluster: ['describeConfigs'] },
+  AlterClientQuotas: { cluster: ['alterConfigs'] },
+  DescribeUserScramCredentials: DESCRIBE_CLUSTER,
+  AlterUserScramCredentials: ALTER_CLUSTER,
+  UpdateFeatures: ALTER_CLUSTER,
+  DescribeCluster: DESCRIBE_CLUSTER,
+  DescribeProducers: { topic: ['read'] },
+  UnregisterBroker: ALTER_CLUSTER,
+  DescribeTransactions: { transactionalId: ['describe'], topic: ['describe'] },
+  ListTransactions: { transactionalId: ['describe'] },
+  ConsumerGroupHeartbeat: { group: ['read'], topic: ['describe'] },
+  ConsumerGroupDescribe: { group: ['describe'], topic: ['describe'] },
+  ShareGroupHeartbeat: { group: ['read'], topic: ['describe'] },
+  ShareGroupDescribe: { group: ['describe'], topic: ['describe'] },
+  // Create is for the internal topics of the application.
+  StreamsGroupHeartbeat: { group: ['read'], topic: ['describe', 'create'], cluster: ['create'] },
+  StreamsGroupDescribe: { group: ['describe'], topic: ['describe'] },
+  ShareFetch: { group: ['read'], topic: ['read'] },
+  ShareAcknowledge: { group: ['read'], topic: ['read'] },
+  InitializeShareGroupState: OF_BROKERS,
+  ReadShareGroupState: OF_BROKERS,
+  WriteShareGroupState: OF_BROKERS,
+  DeleteShareGroupState: OF_BROKERS,
+  ReadShareGroupStateSummary: OF_BROKERS,
+  DescribeShareGroupOffsets: { group: ['describe'], topic: ['describe'] },
+  AlterShareGroupOffsets: { group: ['read'], topic: ['read'] },
+  DeleteShareGroupOffsets: { group: ['delete'], topic: ['read'] },
+  ListConfigResources: { cluster: ['describeConfigs'] },
+  DescribeTopicPartitions: { topic: ['describe'] },
+}
+
+/** As `operation on type`. Undefined if the API is not listed. */
+export function rightsOf(api: string): string[] | undefined {
+  const rights = KAFKA_RIGHTS[api]
+  if (rights === undefined) return undefined
+  return Object.entries(rights).flatMap(([type, operations]) =>
+    operations.map((operation) => `${operation} on ${type}`),
+  )
+}

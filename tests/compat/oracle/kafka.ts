@@ -1,0 +1,81 @@
+/** Starts Apache Kafka for the scenarios, with the settings of a profile and a temporary data directory. */
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { ApacheKafka, kafkaJars } from '../../support/apache-kafka.ts'
+import { succeed } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { PROFILES, PROVIDER_KEYS, type ProfileName } from './profiles.ts'
+import type { Target } from './run.ts'
+import { warmUp } from './warm-up.ts'
+
+const JVM = ['-Xmx512m', `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${PROVIDER_KEYS}`]
+/** Requests see a change of metadata only some milliseconds after its reply. */
+const SETTLE_MS = 120
+
+/** The class of a plug-in, which this directory has as source. */
+const PLUG_INS: Readonly<Partial<Record<ProfileName, string>>> = {
+  // Without it Kafka takes no metrics of clients.
+  telemetry: 'TelemetryExporter',
+  tiered: 'DirectoryStorage',
+}
+
+/** Returns the directory of the compiled class. */
+async function compiled(plugIn: string, directory: TempDirectory): Promise<string> {
+  const classes = directory.of('classes')
+  const source = join(import.meta.dirname, `${plugIn}.java`)
+  await succeed('javac', ['-cp', join(await kafkaJars(), '*'), '-d', classes, source])
+  return classes
+}
+
+function plugInSettings(profile: ProfileName, directory: TempDirectory): Readonly<Record<string, string>> {
+  if (profile === 'telemetry') return { 'metric.reporters': 'TelemetryExporter' }
+  if (profile !== 'tiered') return {}
+  const remote = directory.of('remote')
+  mkdirSync(remote)
+  return {
+    'remote.log.storage.manager.class.name': 'DirectoryStorage',
+    'rsm.config.directory': remote,
+    'remote.log.metadata.manager.listener.name': 'PLAINTEXT',
+    'rlmm.config.remote.log.metadata.topic.replication.factor': '1',
+    'rlmm.config.remote.log.metadata.topic.num.partitions': '1',
+  }
+}
+
+export class Kafka implements AsyncDisposable {
+  readonly #broker: ApacheKafka
+  readonly #directory: TempDirectory
+  readonly target: Target
+
+  static async start(profile: ProfileName): Promise<Kafka> {
+    const directory = new TempDirectory('oracle')
+    const hasLogins = profile === 'logins'
+    const plugIn = PLUG_INS[profile]
+    const broker = await ApacheKafka.start({
+      directory: directory.path,
+      settings: { ...PROFILES[profile], ...plugInSettings(profile, directory) },
+      ...(plugIn !== undefined && { classes: await compiled(plugIn, directory) }),
+      jvm: JVM,
+      ...(hasLogins && { moreListener: 'LOGIN' }),
+    })
+    const kafka = new Kafka(broker, directory, hasLogins ? broker.morePort : broker.port)
+    if (!hasLogins) await warmUp(kafka.target, profile)
+    return kafka
+  }
+
+  private constructor(broker: ApacheKafka, directory: TempDirectory, port: number) {
+    this.#broker = broker
+    this.#directory = directory
+    const { host, controllerPort, dataDirectory } = broker
+    const places = [
+      [`:${port}`, ':<port>'],
+      [`:${controllerPort}`, ':<port>'],
+      [dataDirectory, '<dir>'],
+    ] as const
+    this.target = { host, port, settleMs: SETTLE_MS, places }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#broker.kill()
+    this.#directory[Symbol.dispose]()
+  }
+}

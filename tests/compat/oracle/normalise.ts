@@ -1,0 +1,201 @@
+/**
+ * The only place that says what may differ between two brokers: ids, times, addresses, the wording of messages, and the
+ * order of some lists. It turns a reply into JSON with symbols for these. After that, two replies are equal, or they
+ * have a difference.
+ */
+import { type AnyApi, errorName, ZERO_UUID } from '@ottla/protocol'
+import { shownBatches, TIME_MS } from './batches.ts'
+import type { Learnt } from './learnt.ts'
+import { LOGIN_MS } from './profiles.ts'
+
+/** Lists without a fixed order in Kafka, by API, as paths of field names. */
+const UNORDERED: Readonly<Record<string, readonly string[]>> = {
+  SaslHandshake: ['mechanisms'],
+  DescribeDelegationToken: ['tokens'],
+  ApiVersions: ['apiKeys', 'supportedFeatures', 'finalizedFeatures'],
+  Produce: ['responses', 'responses.partitionResponses'],
+  Metadata: ['topics', 'topics.partitions'],
+  ListOffsets: ['topics', 'topics.partitions'],
+  CreateTopics: ['topics', 'topics.configs'],
+  DeleteTopics: ['responses'],
+  DeleteRecords: ['topics', 'topics.partitions'],
+  OffsetForLeaderEpoch: ['topics', 'topics.partitions'],
+  DescribeConfigs: ['results', 'results.configs'],
+  AlterConfigs: ['responses'],
+  IncrementalAlterConfigs: ['responses'],
+  CreatePartitions: ['results'],
+  AlterReplicaLogDirs: ['results', 'results.partitions'],
+  DescribeLogDirs: ['results.topics', 'results.topics.partitions'],
+  OffsetCommit: ['topics', 'topics.partitions'],
+  OffsetFetch: ['topics', 'topics.partitions', 'groups', 'groups.topics', 'groups.topics.partitions'],
+  OffsetDelete: ['topics', 'topics.partitions'],
+  JoinGroup: ['members'],
+  DescribeGroups: ['groups', 'groups.members'],
+  ListGroups: ['groups'],
+  DeleteGroups: ['results'],
+  AddPartitionsToTxn: [
+    ...['resultsByTransaction', 'resultsByTransaction.topicResults'],
+    'resultsByTransaction.topicResults.resultsByPartition',
+    ...['resultsByTopicV3AndBelow', 'resultsByTopicV3AndBelow.resultsByPartition'],
+  ],
+  DescribeUserScramCredentials: ['results.credentialInfos'],
+  DescribeAcls: ['resources', 'resources.acls'],
+  DeleteAcls: ['filterResults.matchingAcls'],
+  WriteTxnMarkers: ['markers', 'markers.topics', 'markers.topics.partitions'],
+  TxnOffsetCommit: ['topics', 'topics.partitions'],
+  DescribeProducers: ['topics', 'topics.partitions', 'topics.partitions.activeProducers'],
+  DescribeTransactions: ['transactionStates.topics', 'transactionStates.topics.partitions'],
+  ListTransactions: ['unknownStateFilters', 'transactionStates'],
+  GetTelemetrySubscriptions: ['requestedMetrics'],
+  ShareGroupHeartbeat: ['assignment.topicPartitions', 'assignment.topicPartitions.partitions'],
+  DescribeShareGroupOffsets: ['groups.topics', 'groups.topics.partitions'],
+  ConsumerGroupHeartbeat: ['assignment.topicPartitions', 'assignment.topicPartitions.partitions'],
+  ConsumerGroupDescribe: [
+    ...['groups', 'groups.members', 'groups.members.subscribedTopicNames'],
+    ...['groups.members.assignment.topicPartitions', 'groups.members.targetAssignment.topicPartitions'],
+    'groups.members.assignment.topicPartitions.partitions',
+    'groups.members.targetAssignment.topicPartitions.partitions',
+  ],
+}
+
+/** Lists of all topics of a broker. Only the topics of this run are compared. */
+const OF_ALL_TOPICS: Readonly<Record<string, string>> = {
+  Metadata: 'topics',
+  DescribeTopicPartitions: 'topics',
+  DescribeLogDirs: 'results.topics',
+}
+
+/** Scenarios use times within this distance of the fixed time. */
+const OWN_TIMES_MS = 1_000_000
+
+type Rule = (value: unknown, learnt: Learnt) => unknown
+
+const text: Rule = (value) => (value === null || value === '' ? value : '<text>')
+const since = (symbol: string): Rule => {
+  return (value) => (typeof value === 'number' && value >= 0 ? symbol : value)
+}
+/**
+ * A time from a scenario is shown by its distance from the fixed time. All other times come from the broker's clock.
+ */
+const time: Rule = (value) => {
+  const ms = value as number
+  if (ms < 0) return ms
+  return Math.abs(ms - TIME_MS) < OWN_TIMES_MS ? `+${ms - TIME_MS}` : '<now>'
+}
+const error: Rule = (value) => errorName(value as number)
+
+/** What brokers say in a login by SCRAM has random parts. */
+const loginMessage: Rule = (value) =>
+  (value as Buffer)
+    .toString('latin1')
+    .replaceAll(/(?<=^|,)([rsv])=[^,]+/g, (_, letter: string) => `${letter}=<${letter}>`)
+/** Of a delegation token. Shown batches have fields of the same names, with small numbers: distances from the fixed time. */
+const tokenTime: Rule = (value) => ((value as number) > OWN_TIMES_MS ? '<time>' : value)
+
+/** Fields that are shown by a symbol. */
+const RULES: Readonly<Record<string, Rule>> = {
+  errorCode: error,
+  partitionErrorCode: error,
+  topicConfigErrorCode: error,
+  errorMessage: text,
+  acknowledgeErrorMessage: text,
+  throttleTimeMs: (value) => ((value as number) > 0 ? '<pause>' : value),
+  batchIndexErrorMessage: text,
+  documentation: text,
+  clusterId: text,
+  port: (value) => ((value as number) > 0 ? '<port>' : value),
+  logDir: () => '<dir>',
+  totalBytes: since('<bytes>'),
+  usableBytes: since('<bytes>'),
+  logAppendTimeMs: time,
+  timestamp: time,
+  authBytes: loginMessage,
+  // The rest of a token's time is another one each time.
+  sessionLifetimeMs: (value) => (value === 0 || value === LOGIN_MS ? value : '<rest of a time>'),
+  hmac: (value) => ((value as Buffer).length > 0 ? '<hmac>' : ''),
+  tokenId: (value) => (value === '' ? '' : '<token>'),
+  issueTimestampMs: tokenTime,
+  expiryTimestampMs: tokenTime,
+  maxTimestampMs: tokenTime,
+  issueTimestamp: tokenTime,
+  expiryTimestamp: tokenTime,
+  maxTimestamp: tokenTime,
+  lastTimestamp: time,
+  transactionStartTimeMs: time,
+  finalizedFeaturesEpoch: since('<epoch>'),
+  clientInstanceId: (value) => (value === ZERO_UUID ? null : '<client>'),
+  subscriptionId: (value) => (value === 0 ? 0 : '<subscription>'),
+  topicId: (value, learnt) => (value === ZERO_UUID ? null : learnt.topicOfId(value as string)),
+  sessionId: (value, learnt) => (value === 0 ? 0 : learnt.sessionSymbol(value as number)),
+  producerId: (value, learnt) => learnt.producerSymbol(value as number),
+}
+
+/** Fields that Ottla's brokers add for each other, with the values that clients of Kafka may get. They skip such fields. */
+const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
+  cleanOffset: [-1],
+  compactedOffset: [-1],
+  deliveryCountLimit: [-1],
+  dueIndex: [null],
+  finished: [null],
+  hasNextBegun: [false, true],
+  isExtensible: [false, true],
+  recoveredEpoch: [-1],
+}
+
+export function normalised(api: AnyApi, reply: unknown, learnt: Learnt): unknown {
+  return normalisedValue(reply, { api: api.name, path: '', learnt })
+}
+
+interface Place {
+  readonly api: string
+  /** The names of the fields, without positions. */
+  readonly path: string
+  readonly learnt: Learnt
+}
+
+function normalisedValue(value: unknown, place: Place): unknown {
+  if (typeof value === 'bigint') return String(value)
+  if (typeof value === 'string') return place.learnt.shown(value)
+  if (Buffer.isBuffer(value)) {
+    // The data that group members exchange are their own. Scenarios use text.
+    if (!place.path.endsWith('records')) return place.learnt.shown(value.toString('latin1'))
+    return normalisedValue(shownBatches(value), place)
+  }
+  if (Array.isArray(value)) return normalisedList(value, place)
+  if (value === null || typeof value !== 'object') return value
+  const fields = Object.entries(value).filter(([name, inner]) => OWN_FIELDS[name]?.includes(inner) !== true)
+  const entries = fields.map(([name, inner]) => {
+    const rule = RULES[name]
+    const path = place.path === '' ? name : `${place.path}.${name}`
+    return [name, rule ? rule(inner, place.learnt) : normalisedValue(inner, { ...place, path })]
+  })
+  return Object.fromEntries(entries)
+}
+
+function normalisedList(list: readonly unknown[], place: Place): unknown {
+  const { api, path } = place
+  const shown = list.filter((value) => isOfThisRun(value, place))
+  const values = shown.map((value) => normalisedValue(value, place))
+  return UNORDERED[api]?.includes(path) ? values.toSorted(byText) : values
+}
+
+function isOfThisRun(value: unknown, { api, path, learnt }: Place): boolean {
+  if (OF_ALL_TOPICS[api] === path) return !learnt.isForeign((value as { name: string | null }).name)
+  if (api === 'ListTransactions' && path === 'transactionStates') {
+    return learnt.isOwn((value as { transactionalId: string }).transactionalId)
+  }
+  return api === 'ListGroups' && path === 'groups' ? learnt.isOwn((value as { groupId: string }).groupId) : true
+}
+
+/** Any fixed order is good. In most elements the names of topics and partitions come first. */
+function byText(left: unknown, right: unknown): number {
+  const [a, b] = [sortKey(left), sortKey(right)]
+  return a < b ? -1 : a > b ? 1 : 0
+}
+
+function sortKey(value: unknown): string {
+  if (typeof value !== 'object') return String(value).padStart(10)
+  const { name, topicId, partitionIndex, index, apiKey } = value as Record<string, unknown>
+  const number = String(partitionIndex ?? index ?? apiKey ?? '').padStart(10)
+  return `${name ?? ''} ${topicId ?? ''} ${number} ${JSON.stringify(value)}`
+}

@@ -1,0 +1,193 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { after, before, describe, test } from 'node:test'
+import { getOrInsert } from '@ottla/base'
+import type { AnyApi } from '@ottla/protocol'
+import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { KAFKA_VERSION } from '../../support/apache-kafka.ts'
+import { differences } from './compare.ts'
+import { staleWaits, uncoveredIds, unknownIds } from './coverage.ts'
+import { KEPT_DIFFERENCES, type KeptDifference, keptFor } from './intended-differences.ts'
+import { rightsOf } from './kafka-acls.ts'
+import { Ottla } from './ottla.ts'
+import { PROFILE_NAMES, type ProfileName } from './profiles.ts'
+import { Recording } from './recording.ts'
+import { runScenario } from './run.ts'
+import type { Scenario } from './scenario.ts'
+import { isAskedAboutTokens } from './scenarios/38-delegation-tokens.ts'
+import { SCENARIOS, versionsOf } from './scenarios/index.ts'
+import { isInTable } from './scenarios/rights.ts'
+import { type ServedVersions, servedByBoth, versionsAsked } from './version-coverage.ts'
+
+const DIFFERENCES = new URL('../../../docs/differences.md', import.meta.url)
+const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
+/** On a single broker, Kafka would unregister the broker that gets the request. */
+const CANNOT_BE_ASKED = ['UnregisterBroker v0 well']
+/** May only fall. */
+const UNCOVERED_MAX = 32
+/** Of one scenario, so that a failure can be read. */
+const SHOWN_MAX = 12
+
+/** Records of scenarios are years old. The first check of what logs keep, 30 s after the start, would delete them. */
+const NO_RETENTION = { 'log.initial.task.delay.ms': '3600000' }
+
+const met = new Set<KeptDifference>()
+
+for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
+  describe(`${api.name} answers as Apache Kafka ${KAFKA_VERSION} does`, () => {
+    const brokers = new Map<ProfileName, Ottla>()
+    const recording = Recording.of(api)
+    before(async () => {
+      // DescribeConfigs shows the setting.
+      const settings = api === DescribeConfigs ? {} : NO_RETENTION
+      const profiles = new Set(scenarios.map(({ profile = 'plain' }) => profile))
+      for (const name of PROFILE_NAMES) if (profiles.has(name)) brokers.set(name, await Ottla.start(name, settings))
+    })
+    after(async () => {
+      for (const broker of brokers.values()) await broker[Symbol.asyncDispose]()
+    })
+
+    test('the recording is from this version of Kafka', () => assert.equal(recording.kafkaVersion, KAFKA_VERSION))
+
+    for (const [turn, scenario] of scenarios.entries()) {
+      test(scenario.name, async () => {
+        const broker = brokers.get(scenario.profile ?? 'plain')!
+        const found = await unexplained(scenario, { recording, broker, turn })
+        assert.deepEqual(found.slice(0, SHOWN_MAX), [], `${found.length} differences`)
+      })
+    }
+  })
+}
+
+describe('what is known about the oracle', () => {
+  test('each scenario has its own name', () => {
+    const names = SCENARIOS.map(({ api, name }) => `${api.name}: ${name}`)
+    assert.equal(new Set(names).size, names.length)
+  })
+
+  test('scenarios cover only rules of rules.md', () => assert.deepEqual(unknownIds(), []))
+
+  test('the number of rules without a scenario does not grow', () => {
+    assert.ok(uncoveredIds().length <= UNCOVERED_MAX, `${uncoveredIds().length} rules are not covered`)
+  })
+
+  test('only rules without a scenario are listed in waits-for.ts', () => assert.deepEqual(staleWaits(), []))
+
+  test('each version of each API got a valid and an invalid request', async () => {
+    const missing: string[] = []
+    for (const { api, versions } of await apisOfBoth()) {
+      const scenarios = SCENARIOS.filter((scenario) => scenario.api === api)
+      const recording = Recording.of(api)
+      const asked = versionsAsked(api, scenarios, (scenario, version) => recording.outcomes(scenario, version))
+      for (const [how, seen] of Object.entries(asked) as [string, ReadonlySet<number>][]) {
+        missing.push(
+          ...versions.filter((version) => !seen.has(version)).map((version) => `${api.name} v${version} ${how}`),
+        )
+      }
+    }
+    assert.deepEqual(missing, CANNOT_BE_ASKED)
+  })
+
+  test('each right that Kafka asks for is denied once, for every API that both serve', async () => {
+    const missing = (await apisOfBoth()).flatMap(({ api }) => {
+      const rights = rightsOf(api.name)?.filter((right) => !isDeniedOnce(api, right)) ?? ['is not in kafka-acls.ts']
+      return rights.map((right) => `${api.name}: ${right}`)
+    })
+    assert.deepEqual(missing, [])
+  })
+
+  test('no handler asks for a right that Kafka does not ask for', () => {
+    const others: string[] = []
+    for (const file of readdirSync(HANDLERS)) {
+      const [, key] = /^(\d\d)-[a-z-]+\.ts$/.exec(file) ?? []
+      const api = SCENARIOS.find((scenario) => scenario.api.key === Number(key))?.api
+      if (key === undefined || api === undefined) continue
+      const asked = readFileSync(new URL(file, HANDLERS), 'utf8').matchAll(/\bauthorize\w*\('(\w+)', '(\w+)'/g)
+      for (const [, operation, type] of asked) {
+        if (!rightsOf(api.name)?.includes(`${operation} on ${type}`)) others.push(`${file}: ${operation} on ${type}`)
+      }
+    }
+    assert.deepEqual(others, [])
+  })
+
+  test('each kept difference has its reason in docs/differences.md', () => {
+    const chapters = [...readFileSync(DIFFERENCES, 'utf8').matchAll(/^### (.*)$/gm)].map(([, title]) => title)
+    const reasons = new Set(KEPT_DIFFERENCES.map(({ reason }) => reason))
+    assert.deepEqual(
+      [...reasons].filter((reason) => !chapters.includes(reason)),
+      [],
+    )
+  })
+
+  test('each kept difference still occurs', () => {
+    assert.deepEqual(
+      KEPT_DIFFERENCES.filter((kept) => !met.has(kept) && kept.isOptional !== true),
+      [],
+    )
+  })
+})
+
+function isDeniedOnce({ key }: AnyApi, right: string): boolean {
+  const [operation, type] = right.split(' on ')
+  return isInTable(key, operation!, type!) || isAskedAboutTokens(key, operation!, type!)
+}
+
+/** Includes versions that only some settings allow. */
+async function apisOfBoth(): Promise<ServedVersions[]> {
+  const scenario = SCENARIOS.find(({ api, profile }) => api === ApiVersions && profile === 'strict')!
+  const version = ApiVersions.versions[1]
+  await using ottla = await Ottla.start('strict')
+  const [ours] = await runScenario(scenario, version, ottla.target)
+  const [theirs] = Recording.of(ApiVersions).outcomes(scenario, version) ?? []
+  return servedByBoth(theirs as never, ours as never)
+}
+
+/** The differences that are not intended, one line for each, with the versions in which they occur. */
+async function unexplained(
+  scenario: Scenario,
+  { recording, broker, turn }: { recording: Recording; broker: Ottla; turn: number },
+): Promise<string[]> {
+  const missing = versionsOf(scenario).filter((version) => recording.outcomes(scenario, version) === undefined)
+  assert.deepEqual(
+    missing,
+    [],
+    `These versions were not recorded: run tests/compat/oracle/record.ts ${scenario.api.name}`,
+  )
+  const versions = new Map<string, number[]>()
+  for (const version of chosenVersions(scenario, recording, turn)) {
+    const kafka = recording.outcomes(scenario, version)!
+    const ottla = asRecorded(await runScenario(scenario, version, broker.target))
+    for (const difference of differences(kafka, ottla)) {
+      const kept = keptFor({ api: nameOf(scenario.api), scenario: scenario.name }, difference)
+      if (kept) met.add(kept)
+      else getOrInsert(versions, lineOf(difference), () => []).push(version)
+    }
+  }
+  return [...versions].map(([line, seen]) => `v${seen.join(',')} ${line}`)
+}
+
+const nameOf = ({ name }: AnyApi): string => name
+
+/** As JSON returns it: for example without fields that are undefined. */
+function asRecorded(outcomes: readonly unknown[]): readonly unknown[] {
+  return JSON.parse(JSON.stringify(outcomes)) as readonly unknown[]
+}
+
+function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: unknown }): string {
+  return `${path}: Kafka ${JSON.stringify(kafka)}, Ottla ${JSON.stringify(ottla)}`
+}
+
+/**
+ * Chooses the versions in which Ottla is asked. Kafka was asked in all. Ottla is asked in the first and the last one, and in each in
+ * which Kafka's answer changes. The scenarios of an API take turns with the other versions.
+ * `turn` is the number of the scenario among those of its API.
+ */
+function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
+  const versions = versionsOf(scenario)
+  // Versions with equal replies share them in a recording.
+  const outcomes = versions.map((version) => recording.outcomes(scenario, version))
+  const chosen = versions.filter((_, i) => outcomes[i] !== outcomes[i - 1] || i === versions.length - 1)
+  const others = versions.filter((version) => !chosen.includes(version))
+  return others.length === 0 ? chosen : [...chosen, others[turn % others.length]!]
+}

@@ -1,0 +1,121 @@
+/**
+ * Asks Apache Kafka and Ottla the same as clients with random rights, and prints where they answer differently: `npm run interop --
+ * oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios of
+ * scenarios/rights.ts take away one right after the other; this finds what several together change.
+ */
+import { parseArgs } from 'node:util'
+import { type Random, seededRandom } from '@ottla/base'
+import {
+  ACL_OPERATIONS,
+  ACL_PATTERN_TYPES,
+  ACL_PERMISSIONS,
+  ACL_RESOURCE_TYPES,
+  type AclOperationName,
+  type AclResourceType,
+  type RequestInputOf,
+} from '@ottla/protocol'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
+import { differences } from './compare.ts'
+import { keptFor } from './intended-differences.ts'
+import { Kafka } from './kafka.ts'
+import { Ottla } from './ottla.ts'
+import { ELSEWHERE, ELSEWHERE_HOST, runScenario } from './run.ts'
+import { ask, type Scenario, scenario } from './scenario.ts'
+import { ALL_ACLS } from './scenarios/29-acls.ts'
+import { versionsOf } from './scenarios/index.ts'
+import { TABLE } from './scenarios/rights-table.ts'
+
+type Creation = RequestInputOf<typeof CreateAcls>['creations'][number]
+
+const LOCAL_HOST = '127.0.0.1'
+const ENTRIES_MAX = 6
+const NAMES = {
+  topic: ['@a', '@b', '@new', '*'],
+  group: ['@g', '@h', '*'],
+  cluster: ['kafka-cluster'],
+  transactionalId: ['@t', '@u', '*'],
+} as const satisfies { readonly [type in AclResourceType]?: readonly string[] }
+const TYPES = Object.keys(NAMES) as (keyof typeof NAMES)[]
+const OPERATIONS: Readonly<Record<keyof typeof NAMES, readonly AclOperationName[]>> = {
+  topic: ['all', 'read', 'write', 'create', 'delete', 'alter', 'describe', 'describeConfigs', 'alterConfigs'],
+  group: ['all', 'read', 'delete', 'describe', 'describeConfigs', 'alterConfigs'],
+  cluster: [
+    'all',
+    'create',
+    'clusterAction',
+    'describeConfigs',
+    'alterConfigs',
+    'idempotentWrite',
+    'alter',
+    'describe',
+  ],
+  transactionalId: ['all', 'describe', 'write', 'twoPhaseCommit'],
+}
+
+const pick = <Item>(random: Random, items: readonly Item[]): Item => items[random.below(items.length)]!
+
+function entry(type: AclResourceType, resourceName: string, more: Partial<Creation>): Creation {
+  return {
+    resourceType: ACL_RESOURCE_TYPES[type],
+    resourceName,
+    resourcePatternType: ACL_PATTERN_TYPES.literal,
+    principal: 'User:*',
+    host: ELSEWHERE_HOST,
+    operation: ACL_OPERATIONS.all,
+    permissionType: ACL_PERMISSIONS.allow,
+    ...more,
+  }
+}
+
+/** The client from elsewhere has all rights to some types of resources, and some more or less. Others here may do everything. */
+function randomEntries(random: Random): Creation[] {
+  const everything = (type: AclResourceType, host: string) =>
+    entry(type, type === 'cluster' ? 'kafka-cluster' : '*', { host })
+  const open = TYPES.filter(() => random.below(2) === 0)
+  const single = Array.from({ length: 1 + random.below(ENTRIES_MAX) }, () => {
+    const type = pick(random, TYPES)
+    const operation = ACL_OPERATIONS[pick(random, OPERATIONS[type])]
+    const permissionType = ACL_PERMISSIONS[pick(random, ['allow', 'deny'] as const)]
+    return entry(type, pick(random, NAMES[type]), { operation, permissionType })
+  })
+  return [
+    ...TYPES.map((type) => everything(type, LOCAL_HOST)),
+    ...open.map((type) => everything(type, ELSEWHERE_HOST)),
+    ...single,
+  ]
+}
+
+function randomScenario(random: Random, name: string): { scenario: Scenario; entries: readonly Creation[] } {
+  const rows = TABLE.filter(([, { api }]) => api !== UnregisterBroker)
+  const [, request, ...before] = pick(random, rows)
+  const entries = randomEntries(random)
+  const asked = { ...request, options: { ...request.options, on: ELSEWHERE } }
+  const steps = [
+    ...before,
+    ask(CreateAcls, { creations: entries }, { version: 3 }),
+    asked,
+    ask(DeleteAcls, { filters: [ALL_ACLS] }, { version: 3 }),
+  ]
+  const text = { covers: [], profile: 'guarded', topics: { a: {}, b: {} }, steps } as const
+  return { scenario: scenario(request.api, name, text), entries }
+}
+
+const { values } = parseArgs({
+  options: { seed: { type: 'string', default: '1' }, rounds: { type: 'string', default: '300' } },
+})
+const random = seededRandom(values.seed)
+await using kafka = await Kafka.start('guarded')
+await using ottla = await Ottla.start('guarded')
+for (let round = 1; round <= Number(values.rounds); round++) {
+  const { scenario: one, entries } = randomScenario(random, `${values.seed} round ${round}`)
+  const version = pick(random, versionsOf(one))
+  const theirs = await runScenario(one, version, kafka.target)
+  const ours = JSON.parse(JSON.stringify(await runScenario(one, version, ottla.target))) as readonly unknown[]
+  const found = differences(theirs, ours).filter(
+    (difference) => keptFor({ api: one.api.name, scenario: one.name }, difference) === undefined,
+  )
+  if (found.length > 0) console.log(`round ${round}: ${one.api.name} v${version}`, JSON.stringify({ entries, found }))
+}
+console.log(`${values.rounds} rounds`)

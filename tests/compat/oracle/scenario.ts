@@ -1,0 +1,121 @@
+/**
+ * The language of the scenarios. A scenario is a list of steps. A step is one request, or raw bytes, on a connection.
+ * Apache Kafka and Ottla get the same steps, for every version of the scenario's API. Steps for other APIs, which
+ * prepare something or check it, use one version.
+ *
+ * In requests, a string that begins with '@' is a topic of the scenario: `@a` becomes its name, or its id in fields for
+ * ids. Groups and their members are named in the same way. `#0` is the first member id that the broker made. Every run
+ * has its own topics and groups, so that runs do not affect each other. Fields that a version lacks are left out, so
+ * one value fits all versions.
+ */
+import type { AnyApi, RequestInputOf, VersionRange } from '@ottla/protocol'
+import type { ProfileName } from './profiles.ts'
+
+/** What earlier steps of the same run have learnt. */
+export interface At {
+  /** The version of the scenario's API. */
+  readonly version: number
+  readonly topic: (name: string) => string
+  readonly topicId: (name: string) => string
+  /** Fetch sessions and producer ids, in the order in which the broker returned them. */
+  readonly session: (index: number) => number
+  readonly producerId: (index: number) => number
+  /** Member ids that the broker made. */
+  readonly member: (index: number) => string
+  /** The broker's last message in a login. */
+  readonly loginAnswer: () => string
+  /** What the broker has last told a client about the metrics that it wants. */
+  readonly telemetry: () => { readonly clientInstanceId: string; readonly subscriptionId: number }
+  /** The last delegation token that was created. */
+  readonly token: () => { readonly id: string; readonly hmac: Buffer }
+}
+
+export interface StepOptions {
+  /** The name of another connection. Default: the first one. */
+  readonly on?: string
+  readonly clientId?: string | null
+  /** The version of the request. Default: that of the scenario. */
+  readonly version?: number
+  /**
+   * Kafka sends no reply to this request. The test compares whether a reply came, and whether the connection stays
+   * open.
+   */
+  readonly silent?: boolean
+  /** `later` does not wait for the reply. A step with `earlier` sends nothing, and takes that reply. */
+  readonly reply?: 'later' | 'earlier'
+  /**
+   * Repeats the request, up to a limit, until this returns true. Used for changes that become visible a moment later.
+   */
+  readonly until?: (reply: never) => boolean
+}
+
+export interface AskStep {
+  readonly kind: 'ask'
+  readonly api: AnyApi
+  readonly request: unknown
+  readonly options: StepOptions
+}
+
+export interface RawStep {
+  readonly kind: 'raw'
+  /** Whole frames, a part of one, or nothing. */
+  readonly bytes: (at: At) => Buffer
+  readonly options: RawOptions
+}
+
+export interface RawOptions {
+  readonly on?: string
+  /**
+   * The APIs of the replies. Default version: that of the scenario. Without this, the outcome is only whether a reply
+   * came or the connection was closed.
+   */
+  readonly replies?: readonly { readonly api: AnyApi; readonly version?: number }[]
+}
+
+export type Step = AskStep | RawStep
+
+export interface TopicSetup {
+  readonly partitions?: number
+  readonly configs?: { readonly [key: string]: string }
+}
+
+export interface Scenario {
+  readonly name: string
+  readonly api: AnyApi
+  /** The rules that it covers, by their numbers in rules.md. */
+  readonly covers: readonly string[]
+  /** Default: all versions that the broker advertises. */
+  readonly versions?: VersionRange
+  readonly profile?: ProfileName
+  /** Created before the first step. */
+  readonly topics?: { readonly [name: string]: TopicSetup }
+  readonly steps: readonly Step[]
+}
+
+export interface ScenarioText extends Omit<Scenario, 'api' | 'name' | 'steps'> {
+  readonly steps: readonly (Step | readonly Step[])[]
+}
+
+/** Names a scenario of an API. */
+export function scenario(api: AnyApi, name: string, text: ScenarioText): Scenario {
+  return { ...text, api, name, steps: text.steps.flat() }
+}
+
+/** One request. A function gets the version and what earlier replies have shown. */
+export function ask<A extends AnyApi>(
+  api: A,
+  request: RequestInputOf<A> | ((at: At) => RequestInputOf<A>),
+  options: StepOptions = {},
+): AskStep {
+  return { kind: 'ask', api, request, options }
+}
+
+/** Takes the reply to an earlier request on this connection that did not wait for it. */
+export function answered(api: AnyApi, on: string): AskStep {
+  return { kind: 'ask', api, request: {}, options: { on, reply: 'earlier' } }
+}
+
+/** Sends these bytes. The outcome is the replies, or that the connection is closed. */
+export function raw(bytes: Buffer | ((at: At) => Buffer), options: RawOptions = {}): RawStep {
+  return { kind: 'raw', bytes: typeof bytes === 'function' ? bytes : () => bytes, options }
+}

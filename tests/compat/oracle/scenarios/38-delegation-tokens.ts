@@ -1,0 +1,155 @@
+/** Delegation tokens: CreateDelegationToken (38), RenewDelegationToken (39), ExpireDelegationToken (40), DescribeDelegationToken (41). */
+
+import {
+  ACL_OPERATIONS,
+  ACL_PATTERN_TYPES,
+  ACL_PERMISSIONS,
+  ACL_RESOURCE_TYPES,
+  type AclOperationName,
+  type AclResourceType,
+  errorCode,
+} from '@ottla/protocol'
+import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { CreateDelegationToken } from '@ottla/protocol/apis/38-create-delegation-token.ts'
+import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
+import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation-token.ts'
+import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
+import { ScramClient } from '@ottla/protocol/sasl'
+import { type AskStep, type At, answered, ask, type Scenario, type StepOptions, scenario } from '../scenario.ts'
+import { handshake, logIn } from './17-logins.ts'
+import { ALL_ACLS } from './29-acls.ts'
+
+const COVERS = { covers: ['15.7'], profile: 'logins' } as const
+const DAY_MS = 86_400_000
+
+const user = (principalName: string) => ({ principalType: 'User', principalName })
+
+interface Created {
+  readonly owner?: string
+  readonly renewers?: readonly { principalType: string; principalName: string }[]
+  readonly lifetimeMs?: number
+}
+
+const create = (on: string, { owner, renewers = [], lifetimeMs = -1 }: Created = {}): AskStep =>
+  ask(
+    CreateDelegationToken,
+    {
+      ownerPrincipalType: owner === undefined ? null : 'User',
+      ownerPrincipalName: owner ?? null,
+      renewers,
+      maxLifetimeMs: lifetimeMs,
+    },
+    { on },
+  )
+const renew = (on: string, renewPeriodMs = -1): AskStep =>
+  ask(RenewDelegationToken, (at) => ({ hmac: at.token().hmac, renewPeriodMs }), { on })
+const expire = (on: string, expiryTimePeriodMs = -1, options: StepOptions = {}): AskStep =>
+  ask(ExpireDelegationToken, (at) => ({ hmac: at.token().hmac, expiryTimePeriodMs }), { on, ...options })
+/** The first token of a broker is known to it only after a while. */
+const isKnown = ({ errorCode: code }: { errorCode: number }): boolean =>
+  code !== errorCode('DELEGATION_TOKEN_NOT_FOUND')
+const describe = (on: string, owners: readonly string[] | null = null): AskStep =>
+  ask(DescribeDelegationToken, { owners: owners?.map(user) ?? null }, { on })
+
+/** With the last token that was created. */
+const logInByToken = (on: string): readonly AskStep[] => {
+  const client = (at: At): ScramClient => {
+    const { id, hmac } = at.token()
+    const login = { username: id, password: hmac.toString('base64'), nonce: 'nonce', tokenauth: true }
+    return new ScramClient('SCRAM-SHA-256', login)
+  }
+  const say = (text: (at: At) => string): AskStep =>
+    ask(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(text(at)) }), { on, version: 2 })
+  return [
+    handshake(on, 'SCRAM-SHA-256'),
+    say((at) => client(at).first()),
+    say((at) => (at.loginAnswer().startsWith('r=nonce') ? client(at).final(at.loginAnswer()) : 'nothing to answer')),
+  ]
+}
+
+/** Takes a right from ann. */
+function deny(operation: AclOperationName, type: AclResourceType, resourceName: string): AskStep {
+  const resource = {
+    resourceType: ACL_RESOURCE_TYPES[type],
+    resourceName,
+    resourcePatternType: ACL_PATTERN_TYPES.literal,
+    host: '*',
+  }
+  const creations = [
+    { ...resource, principal: 'User:*', operation: ACL_OPERATIONS.all, permissionType: ACL_PERMISSIONS.allow },
+    { ...resource, principal: 'User:ann', operation: ACL_OPERATIONS[operation], permissionType: ACL_PERMISSIONS.deny },
+  ]
+  return ask(CreateAcls, { creations }, { on: 'ann', version: 3 })
+}
+
+const restored = ask(
+  DeleteAcls,
+  {
+    filters: [ALL_ACLS],
+  },
+  { on: 'ann', version: 3 },
+)
+
+/** The rights without which ann is asked about tokens of bob, by API. */
+const RIGHTS: readonly (readonly [apiKey: number, operation: AclOperationName, type: AclResourceType])[] = [
+  [CreateDelegationToken.key, 'createTokens', 'user'],
+  [DescribeDelegationToken.key, 'describe', 'delegationToken'],
+  [DescribeDelegationToken.key, 'describeTokens', 'user'],
+]
+
+export function isAskedAboutTokens(apiKey: number, operation: string, type: string): boolean {
+  return RIGHTS.some((right) => right[0] === apiKey && right[1] === operation && right[2] === type)
+}
+
+const BOTH = [...logIn('ann'), ...logIn('bob', 'bob')]
+
+/** Each scenario leaves no token behind: `expire` removes the last one. */
+export const DELEGATION_TOKENS: readonly Scenario[] = [
+  scenario(CreateDelegationToken, 'tokens for oneself and others', {
+    ...COVERS,
+    steps: [
+      ...BOTH,
+      ...[create('ann', { renewers: [user('bob')], lifetimeMs: DAY_MS }), expire('ann', -1, { until: isKnown })],
+      ...[create('ann', { owner: 'bob' }), expire('bob'), expire('ann')],
+      create('ann', { renewers: [{ principalType: 'Group', principalName: 'bob' }] }),
+      ...[deny('createTokens', 'user', 'User:bob'), create('ann', { owner: 'bob' }), restored, expire('ann')],
+      ...[create('ann'), ...logInByToken('token'), create('token'), expire('token'), expire('ann')],
+      ...logInByToken('removed'),
+    ],
+  }),
+  scenario(RenewDelegationToken, 'by the owner, a renewer and others', {
+    ...COVERS,
+    steps: [
+      ...[...BOTH, renew('ann'), create('ann'), renew('ann'), renew('ann', 1000), renew('bob'), expire('ann')],
+      ...[
+        create('ann', { renewers: [user('bob')] }),
+        renew('bob'),
+        renew('bob', 30 * DAY_MS),
+        expire('bob'),
+        renew('ann'),
+      ],
+    ],
+  }),
+  scenario(ExpireDelegationToken, 'now and later', {
+    ...COVERS,
+    steps: [
+      ...[...BOTH, expire('ann'), create('ann'), expire('bob'), expire('ann', 30 * DAY_MS), expire('ann', 0)],
+      // Some milliseconds later it has expired, and is still there.
+      ...[ask(ListGroups, {}, { on: 'bob', reply: 'later' }), answered(ListGroups, 'bob')],
+      ...[renew('ann'), expire('ann', 1000), expire('ann'), expire('ann')],
+    ],
+  }),
+  scenario(DescribeDelegationToken, 'one’s own and those of others', {
+    ...COVERS,
+    steps: [
+      ...[...BOTH, describe('ann'), create('bob', { renewers: [user('cid')] })],
+      ...[describe('ann'), describe('bob'), describe('ann', []), describe('ann', ['bob']), describe('ann', ['cid'])],
+      ...[describe('ann', ['dan']), deny('describe', 'delegationToken', '*'), describe('ann')],
+      ...[deny('describeTokens', 'user', 'User:bob'), describe('ann'), describe('bob'), restored, expire('bob')],
+      ...[create('ann'), ...logInByToken('token'), describe('token'), expire('ann')],
+    ],
+  }),
+]

@@ -1,0 +1,450 @@
+/**
+ * What the table of rights asks: the rights that are denied together, and the request that a client without them sends. rights.ts
+ * makes a scenario of each row. Requests with two topics or groups show whether the refusal concerns the whole request or a part of
+ * it, and whether that part is hidden.
+ */
+import { type AclOperationName, type AclResourceType, ZERO_UUID } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
+import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
+import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
+import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
+import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
+import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
+import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
+import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
+import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
+import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
+import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
+import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
+import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
+import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
+import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
+import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
+import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
+import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
+import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
+import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
+import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
+import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
+import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
+import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
+import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
+import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
+import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
+import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
+import { ReadShareGroupState } from '@ottla/protocol/apis/84-read-share-group-state.ts'
+import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
+import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
+import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
+import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
+import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
+import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
+import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
+import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
+import { batch } from '../batches.ts'
+import { create } from '../requests-of-admins.ts'
+import { offsetAt } from '../requests-of-clients.ts'
+import { beat, commit, join, leave, sync } from '../requests-of-groups.ts'
+import { streamsJoin } from '../requests-of-streams.ts'
+import {
+  add,
+  addOffsets,
+  BY_NAME,
+  commitOffsets,
+  described,
+  end,
+  init,
+  listed,
+  mark,
+  producers,
+  send,
+} from '../requests-of-transactions.ts'
+import { type AskStep, ask } from '../scenario.ts'
+
+export type Right = readonly [operation: AclOperationName, type: AclResourceType, name: string]
+
+const CLUSTER = 'kafka-cluster'
+const onCluster = (operation: AclOperationName): Right => [operation, 'cluster', CLUSTER]
+const onTopic = (operation: AclOperationName, name = '@a'): Right => [operation, 'topic', name]
+const onGroup = (operation: AclOperationName): Right => [operation, 'group', '@g']
+const onId = (operation: AclOperationName): Right => [operation, 'transactionalId', '@t']
+const BOTH = ['@a', '@b'] as const
+
+const produced = ask(Produce, {
+  acks: -1,
+  timeoutMs: 5000,
+  topicData: BOTH.map((name) => ({ name, topicId: name, partitionData: [{ index: 0, records: batch() }] })),
+})
+const fetched = (replicaId: number): AskStep =>
+  ask(Fetch, {
+    replicaId,
+    replicaState: { replicaId, replicaEpoch: -1 },
+    maxWaitMs: 0,
+    minBytes: 1,
+    topics: BOTH.map((topic) => ({
+      topic,
+      topicId: topic,
+      partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }],
+    })),
+  })
+const named = (topics: readonly string[] | null, allowAutoTopicCreation = false): AskStep =>
+  ask(Metadata, {
+    topics: topics?.map((name) => ({ name })),
+    allowAutoTopicCreation,
+    includeTopicAuthorizedOperations: true,
+    includeClusterAuthorizedOperations: true,
+  })
+const coordinator = (key: string, keyType: number): AskStep =>
+  ask(FindCoordinator, { key, keyType, coordinatorKeys: [key] })
+const configsOf = (resourceType: number, resourceName: string): AskStep =>
+  ask(DescribeConfigs, { resources: [{ resourceType, resourceName, configurationKeys: ['retention.ms'] }] })
+const resourceOf = (resourceType: number, resourceName: string) => ({
+  resources: [{ resourceType, resourceName, configs: [] }],
+  validateOnly: true,
+})
+const all = { resourceTypeFilter: 2, resourceNameFilter: '@a', principalFilter: null, hostFilter: null }
+const filter = { ...all, patternTypeFilter: 3, operation: 1, permissionType: 1 }
+const entry = { resourceType: 2, resourceName: '@b', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
+const consumerBeat = ask(ConsumerGroupHeartbeat, {
+  groupId: '@g',
+  memberId: 'member',
+  memberEpoch: 0,
+  rebalanceTimeoutMs: 1000,
+  subscribedTopicNames: ['@a', '@b'],
+  topicPartitions: [],
+})
+const offsets = [
+  ['@a', 0, 5],
+  ['@b', 0, 5],
+] as const
+/** Kafka looks for the topics after its first answer. */
+const beatByPattern = ask(
+  ConsumerGroupHeartbeat,
+  {
+    groupId: '@g',
+    memberId: 'member',
+    memberEpoch: 0,
+    rebalanceTimeoutMs: 1000,
+    subscribedTopicNames: null,
+    subscribedTopicRegex: '@.*',
+    topicPartitions: [],
+  },
+  { until: hasTopicsOrError as never },
+)
+const byId = ask(Metadata, ({ version }) => ({
+  topics: BOTH.map((topicId) => ({ name: version < 10 ? topicId : null, topicId })),
+  allowAutoTopicCreation: false,
+}))
+const allOffsetsAsked = ask(OffsetFetch, ({ version }) => ({
+  groupId: '@g',
+  topics: version < 2 ? BOTH.map((name) => ({ name, partitionIndexes: [0] })) : null,
+  groups: [{ groupId: '@g', topics: null }],
+}))
+const offsetsAsked = ask(OffsetFetch, {
+  groupId: '@g',
+  topics: BOTH.map((name) => ({ name, partitionIndexes: [0] })),
+  groups: [{ groupId: '@g', topics: BOTH.map((name) => ({ name, topicId: name, partitionIndexes: [0] })) }],
+})
+
+/** The rights that are denied together, the request, and what others ask before. */
+export type Row = readonly [rights: readonly Right[], request: AskStep, ...before: AskStep[]]
+
+const shareBeat = ask(ShareGroupHeartbeat, {
+  groupId: '@g',
+  memberId: 'member',
+  memberEpoch: 0,
+  subscribedTopicNames: ['@a', '@b'],
+})
+const shareMember = { groupId: '@g', memberId: 'member', shareSessionEpoch: 0 }
+const shareLimits = { maxWaitMs: 0, minBytes: 0, maxRecords: 1, batchSize: 1 }
+const sharePlaces = [{ topicId: '@a', partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }]
+const shareFetched = ask(ShareFetch, {
+  ...shareMember,
+  ...shareLimits,
+  topics: sharePlaces,
+  forgottenTopicsData: [],
+})
+const acknowledgementBatches = [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [1] }]
+const shareAcknowledged = ask(ShareAcknowledge, {
+  ...shareMember,
+  shareSessionEpoch: 1,
+  topics: [{ topicId: '@a', partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+})
+const sharedAltered = ask(AlterShareGroupOffsets, {
+  groupId: '@g',
+  topics: [{ topicName: '@a', partitions: [{ partitionIndex: 0, startOffset: 0 }] }],
+})
+const stateOf = (fields: object) => ({
+  groupId: '@g',
+  topics: [{ topicId: '@a', partitions: [{ partition: 0, ...fields }] }],
+})
+
+const streamsBeat = ask(StreamsGroupHeartbeat, streamsJoin())
+const needsTopic = { stateChangelogTopics: [{ name: '@new', partitions: 0, replicationFactor: 1, topicConfigs: [] }] }
+
+const OF_STREAMS_GROUPS: readonly Row[] = [
+  [[onGroup('read')], streamsBeat],
+  [[onTopic('describe')], streamsBeat],
+  [[onCluster('create'), onTopic('create', '@new')], ask(StreamsGroupHeartbeat, streamsJoin({}, needsTopic))],
+  [[onGroup('describe')], ask(StreamsGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [
+    [onTopic('describe')],
+    ask(StreamsGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
+    streamsBeat,
+  ],
+]
+
+const OF_SHARE_GROUPS: readonly Row[] = [
+  [[onGroup('read')], shareBeat],
+  [[onTopic('describe')], shareBeat],
+  [[onGroup('describe')], ask(ShareGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onTopic('describe')], ask(ShareGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }), shareBeat],
+  [[onGroup('read')], shareFetched],
+  [[onTopic('read')], shareFetched],
+  [[onGroup('read')], shareAcknowledged],
+  [[onTopic('read')], shareAcknowledged],
+  ...[
+    ask(InitializeShareGroupState, stateOf({ stateEpoch: 0, startOffset: 0 }) as never),
+    ask(ReadShareGroupState, stateOf({ leaderEpoch: 0 }) as never),
+    ask(WriteShareGroupState, stateOf({ stateEpoch: 0, leaderEpoch: 0, startOffset: 0, stateBatches: [] }) as never),
+    ask(DeleteShareGroupState, stateOf({}) as never),
+    ask(ReadShareGroupStateSummary, stateOf({ leaderEpoch: 0 }) as never),
+  ].map((request): Row => [[onCluster('clusterAction')], request]),
+  [[onGroup('describe')], ask(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: null }] })],
+  [
+    [onTopic('describe')],
+    ask(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: [{ topicName: '@a', partitions: [0] }] }] }),
+  ],
+  [[onGroup('read')], sharedAltered],
+  [[onTopic('read')], sharedAltered],
+  [[onGroup('delete')], ask(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] })],
+  [[onTopic('read')], ask(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] }), sharedAltered],
+]
+
+export const TABLE: readonly Row[] = [
+  [[onTopic('write')], produced],
+  [[onId('write')], send({ producer: 5000 })],
+  [[onTopic('read')], fetched(-1)],
+  [[onCluster('clusterAction')], fetched(2)],
+  [[onTopic('describe')], offsetAt(-1)],
+  [[onTopic('describe')], named(BOTH)],
+  [[onTopic('describe'), onCluster('describe')], named(null)],
+  [[onTopic('read'), onTopic('alter'), onCluster('alter')], named(BOTH)],
+  [[onCluster('create'), onTopic('create', '@new')], named(['@new'], true)],
+  [[onTopic('describe')], byId],
+  [[onGroup('read')], commit({ offsets })],
+  [[onTopic('read')], commit({ offsets })],
+  [[onGroup('describe')], offsetsAsked],
+  [[onTopic('describe')], offsetsAsked],
+  [[onTopic('describe')], allOffsetsAsked, commit({ offsets })],
+  [[onGroup('describe')], coordinator('@g', 0)],
+  [[onId('describe')], coordinator('@t', 1)],
+  [[onCluster('clusterAction')], coordinator(`g:${ZERO_UUID}:0`, 2)],
+  [[onGroup('read')], join()],
+  [[onGroup('read')], beat({ memberId: 'm' })],
+  [[onGroup('read')], leave([{ memberId: 'm' }])],
+  [[onGroup('read')], sync({ memberId: 'm' })],
+  [[onGroup('describe')], ask(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onGroup('delete')], ask(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onGroup('describe'), onCluster('describe')], ask(ListGroups, {}), commit({ offsets })],
+  [[onGroup('describe')], ask(ListGroups, {}), commit({ offsets })],
+  [[onCluster('describe')], ask(ListGroups, {}), commit({ offsets })],
+  [[onCluster('create'), onTopic('create', '@new')], create([{ name: '@new' }, { name: '@other' }])],
+  [[onTopic('describeConfigs', '@new')], create([{ name: '@new' }])],
+  [[onCluster('create')], create([{ name: '@new' }])],
+  [[onTopic('create', '@new')], create([{ name: '@new' }])],
+  [
+    [onTopic('delete')],
+    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+  ],
+  [
+    [onCluster('delete'), onTopic('delete')],
+    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+  ],
+  [
+    [onCluster('delete'), onTopic('delete'), onTopic('describe')],
+    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
+  ],
+  [
+    [onTopic('delete'), onTopic('describe')],
+    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
+  ],
+  [
+    [onCluster('delete'), onTopic('describe')],
+    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+  ],
+  [
+    [onTopic('delete')],
+    ask(DeleteRecords, {
+      topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0, offset: 0 }] })),
+      timeoutMs: 5000,
+    }),
+  ],
+  [[onId('write')], init()],
+  // Versions below 6 do not ask for such a transaction.
+  [[onId('twoPhaseCommit')], init()],
+  [
+    [onCluster('idempotentWrite'), onTopic('write', '*')],
+    ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 }),
+  ],
+  [[onCluster('idempotentWrite')], ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
+  [[onTopic('write', '*')], ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
+  [
+    [onTopic('describe')],
+    ask(OffsetForLeaderEpoch, {
+      replicaId: -1,
+      topics: BOTH.map((topic) => ({ topic, partitions: [{ partition: 0, leaderEpoch: 0 }] })),
+    }),
+  ],
+  [
+    [onCluster('clusterAction'), onTopic('describe')],
+    ask(OffsetForLeaderEpoch, {
+      replicaId: -1,
+      topics: BOTH.map((topic) => ({ topic, partitions: [{ partition: 0, leaderEpoch: 0 }] })),
+    }),
+  ],
+  [[onId('write')], add({ producer: 5000 })],
+  [
+    [onTopic('write')],
+    add({
+      producer: 5000,
+      partitions: [
+        ['@a', 0],
+        ['@b', 0],
+      ],
+    }),
+  ],
+  [[onCluster('clusterAction')], add({ producer: 5000 })],
+  [[onId('write')], addOffsets({ producer: 5000 })],
+  [[onGroup('read')], addOffsets({ producer: 5000 })],
+  [[onId('write')], end({ producer: 5000 })],
+  [[onCluster('alter'), onCluster('clusterAction')], mark([{ producer: 5000 }])],
+  [[onCluster('alter')], mark([{ producer: 5000 }])],
+  [[onCluster('clusterAction')], mark([{ producer: 5000 }])],
+  [[onId('write')], commitOffsets({ producer: 5000 })],
+  [[onGroup('read')], commitOffsets({ producer: 5000 })],
+  [[onTopic('read')], commitOffsets({ producer: 5000 })],
+  [[onCluster('describe')], ask(DescribeAcls, filter)],
+  [[onCluster('alter')], ask(CreateAcls, { creations: [entry, entry] })],
+  [[onCluster('alter')], ask(DeleteAcls, { filters: [filter, filter] })],
+  [[onTopic('describeConfigs')], configsOf(2, '@a')],
+  [[onCluster('describeConfigs')], configsOf(4, '1')],
+  [[onCluster('describeConfigs')], configsOf(8, '1')],
+  [[onCluster('describeConfigs')], configsOf(16, 'metrics')],
+  [[onGroup('describeConfigs')], configsOf(32, '@g')],
+  [[onTopic('alterConfigs')], ask(AlterConfigs, resourceOf(2, '@a'))],
+  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(4, '1'))],
+  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(8, '1'))],
+  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(16, 'metrics'))],
+  [[onGroup('alterConfigs')], ask(AlterConfigs, resourceOf(32, '@g'))],
+  [[onTopic('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(2, '@a'))],
+  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(4, '1'))],
+  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(8, '1'))],
+  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(16, 'metrics'))],
+  [[onGroup('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(32, '@g'))],
+  [
+    [onCluster('alter')],
+    ask(AlterReplicaLogDirs, { dirs: [{ path: '/none', topics: [{ name: '@a', partitions: [0] }] }] }),
+  ],
+  [[onCluster('describe')], ask(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [0] }] })],
+  [
+    [onTopic('alter')],
+    ask(CreatePartitions, {
+      topics: BOTH.map((name) => ({ name, count: 2, assignments: null })),
+      timeoutMs: 5000,
+      validateOnly: true,
+    }),
+  ],
+  [[onGroup('delete')], ask(DeleteGroups, { groupsNames: ['@g', '@h'] })],
+  [
+    [onCluster('alter')],
+    ask(ElectLeaders, { electionType: 0, topicPartitions: [{ topic: '@a', partitions: [0] }], timeoutMs: 5000 }),
+  ],
+  [
+    [onCluster('alter')],
+    ask(AlterPartitionReassignments, {
+      topics: [{ name: '@a', partitions: [{ partitionIndex: 0, replicas: [1] }] }],
+      timeoutMs: 5000,
+    }),
+  ],
+  [[onCluster('describe')], ask(ListPartitionReassignments, { topics: null, timeoutMs: 5000 })],
+  [
+    [onGroup('delete')],
+    ask(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
+  ],
+  [
+    [onTopic('read')],
+    ask(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
+    commit({ offsets }, { on: 'first' }),
+  ],
+  [
+    [onCluster('alter')],
+    ask(UpdateFeatures, { timeoutMs: 5000, featureUpdates: [{ feature: 'group.version', maxVersionLevel: 1 }] }),
+  ],
+  [[onCluster('describe')], ask(DescribeCluster, { includeClusterAuthorizedOperations: true })],
+  [[onCluster('alter')], ask(DescribeCluster, { includeClusterAuthorizedOperations: true })],
+  [
+    [onTopic('read')],
+    producers([
+      ['@a', 0],
+      ['@b', 0],
+    ]),
+  ],
+  [[onCluster('alter')], ask(UnregisterBroker, { brokerId: 9 })],
+  [[onId('describe')], described('@t', '@u')],
+  [[onTopic('describe')], described('@t'), init(), add({}, BY_NAME)],
+  [[onId('describe')], listed(), init({}, { on: 'first' })],
+  [[onGroup('read')], consumerBeat],
+  [[onTopic('describe')], consumerBeat],
+  [[onTopic('describe')], beatByPattern],
+  [[onGroup('describe')], ask(ConsumerGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [
+    [onTopic('describe')],
+    ask(ConsumerGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
+    consumerBeat,
+  ],
+  [[onCluster('describeConfigs')], ask(DescribeClientQuotas, { components: [], strict: false })],
+  [
+    [onCluster('alterConfigs')],
+    ask(AlterClientQuotas, {
+      entries: [
+        {
+          entity: [{ entityType: 'user', entityName: 'a' }],
+          ops: [{ key: 'producer_byte_rate', value: 1, remove: false }],
+        },
+      ],
+      validateOnly: true,
+    }),
+  ],
+  [[onCluster('describe')], ask(DescribeUserScramCredentials, { users: [{ name: 'nobody' }] })],
+  [
+    [onCluster('alter')],
+    ask(AlterUserScramCredentials, { deletions: [{ name: 'nobody', mechanism: 1 }], upsertions: [] }),
+  ],
+  [[onCluster('describeConfigs')], ask(ListConfigResources, { resourceTypes: [2] })],
+  [
+    [onTopic('describe')],
+    ask(DescribeTopicPartitions, { topics: BOTH.map((name) => ({ name })), responsePartitionLimit: 9 }),
+  ],
+  [[onTopic('alter')], ask(DescribeTopicPartitions, { topics: [{ name: '@a' }], responsePartitionLimit: 9 })],
+  [[onTopic('describe')], ask(DescribeTopicPartitions, { topics: [], responsePartitionLimit: 2000 })],
+  ...OF_SHARE_GROUPS,
+  ...OF_STREAMS_GROUPS,
+]
+
+function hasTopicsOrError(reply: { errorCode: number; assignment: { topicPartitions: unknown[] } | null }): boolean {
+  return reply.errorCode !== 0 || (reply.assignment?.topicPartitions.length ?? 0) > 0
+}

@@ -1,0 +1,67 @@
+/**
+ * The table of rights: what each API answers a client that lacks one of them. Each row of rights-table.ts is a scenario for all
+ * versions of the API. The client comes from an address for which the rights are denied; everybody may do everything else.
+ */
+import { ACL_OPERATIONS, ACL_PATTERN_TYPES, ACL_PERMISSIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
+import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
+import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
+import { ELSEWHERE, ELSEWHERE_HOST } from '../run.ts'
+import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
+import { ALL_ACLS } from './29-acls.ts'
+import { type Right, type Row, TABLE } from './rights-table.ts'
+
+/** Everybody has all rights on the resource; the client from elsewhere lacks one. */
+function denied(rights: readonly Right[]): AskStep {
+  const creations = rights.flatMap(([operation, type, resourceName]) => {
+    const resource = {
+      resourceType: ACL_RESOURCE_TYPES[type],
+      resourceName,
+      resourcePatternType: ACL_PATTERN_TYPES.literal,
+      principal: 'User:*',
+    }
+    return [
+      { ...resource, host: '*', operation: ACL_OPERATIONS.all, permissionType: ACL_PERMISSIONS.allow },
+      { ...resource, host: ELSEWHERE_HOST, operation: ACL_OPERATIONS[operation], permissionType: ACL_PERMISSIONS.deny },
+    ]
+  })
+  return ask(CreateAcls, { creations }, { version: 3 })
+}
+
+const restored = ask(
+  DeleteAcls,
+  {
+    filters: [{ ...ALL_ACLS, hostFilter: ELSEWHERE_HOST }],
+  },
+  { version: 3 },
+)
+
+const nameOf = ([operation, type, name]: Right): string => `${operation} on ${type} ${name.replace('@', '')}`
+
+/** The rules of rules.md that are about rights alone. */
+const COVERS: Readonly<Record<string, readonly string[]>> = { Metadata: ['2.7'], ConsumerGroupHeartbeat: ['9.2'] }
+
+function rowOf([rights, request, ...before]: Row, index: number): Scenario {
+  const { api } = request
+  // Several requests of an API may lack the same right.
+  const twins = TABLE.slice(0, index).filter((row) => row[1].api === api && rightsText(row[0]) === rightsText(rights))
+  const asked = { ...request, options: { ...request.options, on: ELSEWHERE } }
+  const number = twins.length === 0 ? '' : `, request ${twins.length + 1}`
+  return scenario(api, `without ${rightsText(rights)}${number}`, {
+    covers: COVERS[api.name] ?? [],
+    profile: 'guarded',
+    topics: { a: {}, b: {} },
+    steps: [...before, denied(rights), asked, restored],
+  })
+}
+
+function rightsText(rights: readonly Right[]): string {
+  return rights.map(nameOf).join(' and ')
+}
+
+/** Whether a row denies this right to a client of the API. */
+export function isInTable(apiKey: number, operation: string, type: string): boolean {
+  const rights = TABLE.filter(([, { api }]) => api.key === apiKey).flatMap(([denied]) => denied)
+  return rights.some((right) => right[0] === operation && right[1] === type)
+}
+
+export const RIGHTS: readonly Scenario[] = TABLE.map(rowOf)

@@ -1,0 +1,490 @@
+/**
+ * The package as users get it: packed, installed into an empty folder, and used by the command, by a foreign client and
+ * by programs in TypeScript and CommonJS. The programs run on the Node that runs these tests, and one of them also on the oldest
+ * that the package supports.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { copyFileSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { dirname, join } from 'node:path'
+import { before, test } from 'node:test'
+import { useKeys } from '@ottla/base/testing/s3-fixture.ts'
+import { BUCKET, S3Server } from '@ottla/base/testing/s3-server.ts'
+import { Rolldown } from 'tsdown'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { CertificateAuthority } from '../support/certificates.ts'
+import { needs } from '../support/debian.ts'
+import { modulesOfStart, UNUSED_OF_NODE } from '../support/loaded-modules.ts'
+import { BUILT_OTTLA, OTTLA, REPOSITORY, run, succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { oldestNode } from './oldest-node.ts'
+
+type Dependencies = Readonly<Record<string, string>>
+
+const TSC = `${REPOSITORY}node_modules/.bin/tsc`
+/** The declarations of the package are checked, but not those that come with the compiler. */
+const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
+const MEGABYTE = 1e6
+/** The size of the download. */
+const PACKED_BYTES_MAX = 3 * MEGABYTE
+/** What every start reads. Raise it only for code that each broker needs to become ready. */
+const START_FILES_MAX = 10
+const START_BYTES_MAX = 1.81 * MEGABYTE
+
+const PROGRAM = `
+import { AssignedConsumer, openClient, Producer } from 'ottla'
+import { Broker } from 'ottla/broker'
+
+await using broker = await Broker.start({ storage: 'memory', port: 0 })
+await using client = await openClient({ bootstrap: broker.bootstrap })
+await using producer = new Producer(client)
+await producer.send('greetings', { value: 'hello, Franz' })
+const assignments = [{ topic: 'greetings', partition: 0, from: 'beginning', until: 'end' }] as const
+await using consumer = await AssignedConsumer.open(client, { assignments })
+for await (const { value } of consumer.records()) console.log(String(value))
+`
+
+const COMMON_PROGRAM = `
+const { openClient, Producer, ProtocolError } = require('ottla')
+const { Broker } = require('ottla/broker')
+
+async function main() {
+  const broker = await Broker.start({ storage: 'memory', port: 0 })
+  const client = await openClient({ bootstrap: broker.bootstrap })
+  const producer = new Producer(client)
+  console.log((await producer.send('greetings', { value: 'hello' })).offset, new ProtocolError('NONE').error)
+  for (const part of [producer, client, broker]) await part[Symbol.asyncDispose]()
+}
+main()
+`
+
+/**
+ * Loads CommonJS in a context of its own, as Jest does. There \`import()\` fails, a module of Node is the one of the outer context, and its
+ * errors are of another class \`Error\`.
+ */
+const LIKE_JEST = `
+const { readFileSync } = require('node:fs')
+const { createRequire } = require('node:module')
+const { dirname } = require('node:path')
+const vm = require('node:vm')
+
+// What a context has not by itself.
+const names = ['Buffer', 'process', 'console', 'performance', 'AbortController', 'AbortSignal', 'URL', 'TextDecoder', 'TextEncoder']
+names.push(...['Event', 'EventTarget', 'MessageChannel', 'Uint8Array', 'ArrayBuffer', 'queueMicrotask'])
+for (const timer of ['Timeout', 'Interval', 'Immediate']) names.push('set' + timer, 'clear' + timer)
+const context = vm.createContext(Object.fromEntries(names.map((name) => [name, globalThis[name]])))
+const loaded = new Map()
+
+function load(path) {
+  if (loaded.has(path)) return loaded.get(path).exports
+  const module = { exports: {} }
+  loaded.set(path, module)
+  const outer = createRequire(path)
+  const require = (name) => (name.startsWith('.') || name.startsWith('ottla') ? load(outer.resolve(name)) : outer(name))
+  const parameters = ['module', 'exports', 'require', '__filename', '__dirname']
+  const run = vm.compileFunction(readFileSync(path, 'utf8'), parameters, { filename: path, parsingContext: context })
+  run(module, module.exports, require, path, dirname(path))
+  return module.exports
+}
+load(require('node:path').resolve(process.argv[2]))
+`
+
+/** Fakes that never fire, in the form of those of Vitest and Jest: each refers to a clock that retains the originals. */
+const FAKE_TIMERS_PROGRAM = `
+function useFakeTimers() {
+  const clock = {}
+  const fake = (owner, name, value) => {
+    clock['_' + name] = owner[name]
+    owner[name] = Object.assign(value, { clock })
+  }
+  for (const timer of ['Timeout', 'Interval', 'Immediate'])
+    for (const verb of ['set', 'clear']) fake(globalThis, verb + timer, () => ({ unref() {} }))
+  globalThis.process = Object.create(process)
+  fake(process, 'nextTick', () => {})
+  fake(globalThis, 'performance', { now: () => 0 })
+}
+
+if (process.argv[3] === 'before') useFakeTimers()
+const { Kafka } = require('ottla')
+const { TestCluster } = require('ottla/testing')
+if (process.argv[3] === 'after') useFakeTimers()
+
+async function main() {
+  const cluster = await TestCluster.start()
+  const kafka = new Kafka({ brokers: cluster.bootstrap })
+  cluster.dropResponses('Produce')
+  await (await kafka.producer({ acks: 1 })).send('greetings', { value: 'hello' })
+  console.log((await cluster.records('greetings')).length + ' records')
+  await kafka.close()
+  await cluster.close()
+}
+main()
+`
+
+/** Writes and reads a record with each kind of schema. */
+const REGISTRY_PROGRAM = `
+const { createServer } = require('node:http')
+const { TypedTopic } = require('ottla')
+const { SchemaRegistry } = require('ottla/registry')
+
+const schemas = []
+const server = createServer((request, response) => {
+  let body = ''
+  request.on('data', (part) => (body += part))
+  request.on('end', () => {
+    const answer = body === '' ? schemas[request.url.split('/').at(-1) - 1] : { id: schemas.push(JSON.parse(body)) }
+    response.end(JSON.stringify(answer))
+  })
+})
+
+async function main() {
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+  const registry = new SchemaRegistry({ url: 'http://127.0.0.1:' + server.address().port })
+  const fields = [{ name: 'count', type: 'int' }]
+  const formats = [
+    registry.avro({ type: 'record', name: 'Order', fields }),
+    registry.json({ properties: { count: { type: 'integer' }, code: { pattern: '^a+$' } } }),
+    registry.protobuf('syntax = "proto3"; message Order { int32 count = 1; }'),
+  ]
+  for (const value of formats) {
+    const orders = new TypedTopic('orders', { value })
+    const record = await orders.encode({ value: { count: 7 } })
+    const decoded = await orders.decode({ ...record, headers: [], topic: 'orders', partition: 0, offset: 0 })
+    console.log(decoded.error ?? JSON.stringify(decoded.value))
+  }
+  server.close()
+}
+main()
+`
+
+/** TypeScript that becomes CommonJS. Its own declarations have to name the types that its functions return. */
+const LIBRARY = `
+import { type BatchResult, type Client, type ConsumerRecord, type FetchedBatch, formats, Kafka, TypedTopic } from 'ottla'
+import { SchemaRegistry } from 'ottla/registry'
+export { TestCluster } from 'ottla/testing'
+
+export const kafka = new Kafka({ brokers: [] })
+export const admin = async () => await kafka.admin()
+export const orders = new TypedTopic('orders', { value: formats.json<{ count: number }>() })
+const registry = new SchemaRegistry({ url: 'http://registry:8081' })
+export const invoices = new TypedTopic('invoices', { value: registry.avro<{ total: string }>() })
+export const totalOf = async (record: ConsumerRecord): Promise<string | undefined> => {
+  const invoice = await invoices.decode(record)
+  return invoice.error === null ? invoice.value?.total : undefined
+}
+export const decode = (record: ConsumerRecord) => orders.decode(record)
+export const headersOf = (record: ConsumerRecord) => record.headers
+export const headerOf = (batch: FetchedBatch) => batch.header
+export const rangesOf = (result: BatchResult) => result.ranges
+export const waitsOf = (client: Client) => [client.backoff, client.metrics()] as const
+`
+
+const MIXED_PROGRAM = `
+import { createRequire } from 'node:module'
+import { ProtocolError } from 'ottla'
+
+console.log(createRequire(import.meta.url)('ottla').ProtocolError === ProtocolError)
+`
+
+const BUNDLED_PROGRAM = `
+import { Kafka } from 'ottla'
+
+// Nothing listens on port 1.
+new Kafka({ brokers: '127.0.0.1:1' }).producer({ compression: 'gzip' }).catch((error) => console.log(error.name))
+`
+
+/** A service of NestJS and its client, without decorators, which Node does not run. */
+const NEST_PROGRAM = `
+import 'reflect-metadata'
+import { Controller, Module } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import { MessagePattern } from '@nestjs/microservices'
+import { Broker } from 'ottla/broker'
+import { OttlaClient, OttlaServer } from 'ottla/nestjs'
+import { firstValueFrom } from 'rxjs'
+
+class Greeter {
+  greet(name) {
+    return 'hello, ' + name
+  }
+}
+MessagePattern('greet')(Greeter.prototype, 'greet', Object.getOwnPropertyDescriptor(Greeter.prototype, 'greet'))
+Controller()(Greeter)
+class Root {}
+Module({ controllers: [Greeter] })(Root)
+
+const broker = await Broker.start({ storage: 'memory', port: 0 })
+const options = { client: { brokers: [broker.bootstrap] } }
+const service = await NestFactory.createMicroservice(Root, { logger: false, strategy: new OttlaServer(options) })
+await service.listen()
+const client = new OttlaClient(options)
+client.subscribeToResponseOf('greet')
+console.log(await firstValueFrom(client.send('greet', 'Franz')))
+await client.close()
+await service.close()
+await broker[Symbol.asyncDispose]()
+`
+
+const user = new TempDirectory('package')
+const bundles = new TempDirectory('bundles')
+const needsKcat = await needs('kcat')
+const needsOpenssl = await needs('openssl')
+let packed: { filename: string; size: number; files: { path: string }[] }
+
+before(async () => {
+  usersEnvironment()
+  // Otherwise npm builds it, and other tests could not use what was built before.
+  const asBuilt = OTTLA === BUILT_OTTLA ? ['--ignore-scripts'] : []
+  const args = ['pack', '--json', ...asBuilt, '--pack-destination', user.path]
+  const { output } = await succeed('npm', args, { cwd: REPOSITORY })
+  packed = JSON.parse(output.toString().slice(output.indexOf('[\n')))[0]
+  writeFileSync(user.of('package.json'), '{ "private": true, "type": "module" }')
+  await succeed('npm', ['install', '--prefer-offline', user.of(packed.filename)], { cwd: user.path })
+})
+
+/**
+ * Removes the variables that npm sets for scripts of this repository, and puts the Node of these tests first in PATH.
+ */
+function usersEnvironment(): void {
+  for (const name of Object.keys(process.env)) {
+    if (/^npm_(package|lifecycle|command|config_(package|local_prefix|loglevel))/.test(name)) delete process.env[name]
+  }
+  process.env['PATH'] = `${dirname(process.execPath)}:${process.env['PATH']}`
+}
+
+test('the package holds what was built, its manual and examples, and nothing else', () => {
+  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
+  const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path))
+  assert.deepEqual(others.toSorted(), [
+    'LICENSE',
+    'README.md',
+    'README.zh-CN.md',
+    'dist/LICENSES.txt',
+    ...['LICENSES.txt', 'icon.svg', 'index.html', 'main.mjs', 'style.css'].map((name) => `dist/pages/${name}`),
+    'package.json',
+  ])
+  assert.ok(packed.size < PACKED_BYTES_MAX, `${packed.size} bytes`)
+})
+
+test('the package depends on what it loads and does not hold, in the version that was tested', () => {
+  const dependencies = (path: string): Dependencies =>
+    JSON.parse(readFileSync(join(REPOSITORY, path, 'package.json'), 'utf8')).dependencies
+  const { '@types/node': _ofDeclarations, ...own } = dependencies('.')
+  const { peerDependencies } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
+  const tested: Dependencies = Object.assign(
+    {},
+    ...['protocol', 'schemas', 'broker', 'cli'].map((name) => dependencies(`packages/${name}`)),
+  )
+  const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
+  const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))
+  // The next version of this one is slower (packages/protocol/src/records/crc32c.ts).
+  const rangeOf = (name: string): string => `${name === '@node-rs/crc32' ? '' : '^'}${tested[name]}`
+  assert.deepEqual(own, Object.fromEntries(loaded.map((name) => [name, rangeOf(name)])))
+})
+
+/** The packages that a built file loads, at its start or later. */
+function packagesIn(path: string): string[] {
+  const text = readFileSync(user.of('node_modules/ottla', path), 'utf8')
+  const loads = /\b(?:require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
+  // ajv has texts of programs that it could write to files, and an error message of AWS's client tells to load a package.
+  const isText = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name)
+  const isOther = (name: string): boolean => !name.startsWith('.') && !isText(name) && !isBuiltin(name)
+  return [...text.matchAll(loads)].map(([, name]) => name!).filter(isOther)
+}
+
+test('the installed command tells what it can, starts a broker, and is one process that obeys signals', async () => {
+  const help = await succeed('npx', ['ottla', '--help'], { cwd: user.path })
+  assert.match(help.output.toString(), /^Usage: ottla/)
+  const ottla = user.of('node_modules/.bin/ottla')
+  await using broker = await BrokerProcess.start({ dataDir: user.of('signalled'), ottla })
+  const [told] = await broker.logLinesFrom(0, 1)
+  const console = /http:\/\/127\.0\.0\.1:\d+/.exec(told!)![0]
+  for (const path of ['/', '/assets/main.mjs', '/assets/style.css', '/api/v1/cluster']) {
+    assert.equal((await fetch(`${console}${path}`)).status, 200, path)
+  }
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+  // The output has only the broker's own log, and no warning of Node.
+  assert.match(broker.logLines.join('\n'), /^\{[^\n]*console for the browser[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
+})
+
+test('a start loads a few files in ASCII with the code that each broker needs, and no parts of Node that it does not use', async () => {
+  const { files, ofNode } = await modulesOfStart(user, user.of('node_modules/.bin/ottla'))
+  const texts = files.filter((path) => path.includes('/dist/')).map((path) => readFileSync(path, 'latin1'))
+  assert.ok(texts.length > 3 && texts.length <= START_FILES_MAX, files.join('\n'))
+  const bytes = texts.join('').length
+  assert.ok(bytes > 0.5 * MEGABYTE && bytes < START_BYTES_MAX, `${bytes} bytes`)
+  // One other character doubles the memory for a file.
+  assert.ok(texts.every((text) => !/[^\0-\x7f]/.test(text)))
+  assert.deepEqual(
+    UNUSED_OF_NODE.filter((name) => ofNode.includes(name)),
+    [],
+  )
+})
+
+test('a broker with a bucket has the client of AWS', async () => {
+  await using server = await S3Server.start()
+  useKeys()
+  const settings = [
+    'remote.log.storage.system.enable=true',
+    `object.store=s3://${BUCKET}/kafka?endpoint=${server.endpoint}`,
+    'log.initial.task.delay.ms=100',
+    'log.retention.check.interval.ms=1000',
+  ]
+  const args = settings.flatMap((setting) => ['--set', setting])
+  const ottla = user.of('node_modules/.bin/ottla')
+  await using broker = await BrokerProcess.start({ dataDir: user.of('tiered'), ottla, args })
+  // It probes the bucket.
+  await server.asked
+  assert.match(server.requests[0]!.line, /^PUT .*\/kafka\/~probe-/)
+  assert.match(server.requests[0]!.headers.authorization!, /Credential=key\//)
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+})
+
+test('foreign clients use a broker that npx has started', needsKcat, async () => {
+  const args = ['ottla', 'start', '--data', user.of('data'), '--listen', '127.0.0.1:0', '--end-with-stdin']
+  const npx = spawn('npx', args, { cwd: user.path, stdio: ['pipe', 'pipe', 'inherit'] })
+  const [ready] = await Promise.race([once(npx.stdout, 'data'), once(npx, 'close')])
+  const bootstrap = /^ready kafka:\/\/(\S+)/.exec(`${ready}`)![1]!
+  await succeed('kcat', ['-b', bootstrap, '-P', '-t', 'greetings'], { input: 'hello again\n' })
+  const read = await succeed('kcat', ['-b', bootstrap, '-C', '-t', 'greetings', '-e', '-q'])
+  assert.equal(read.output.toString(), 'hello again\n')
+  npx.stdin.end()
+  assert.deepEqual(await once(npx, 'close'), [0, null])
+})
+
+test('a program in TypeScript passes the strictest checks and runs, and the transaction of the manual passes them', async () => {
+  const manual = readFileSync(`${REPOSITORY}docs/client.md`, 'utf8')
+  writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
+  writeFileSync(user.of('program.ts'), PROGRAM)
+  writeFileSync(user.of('common.cts'), LIBRARY)
+  const files = ['program.ts', 'common.cts', 'transaction.ts']
+  const strict = ['--strict', '--declaration', ...CHECK_LIBRARIES, '--target', 'esnext', ...files]
+  for (const resolution of [['nodenext'], ['esnext', '--moduleResolution', 'bundler']]) {
+    const types = await run(TSC, ['--noEmit', '--module', ...resolution, ...strict], { cwd: user.path })
+    assert.equal(types.output.toString(), '')
+  }
+  const { output } = await succeed(process.execPath, ['program.ts'], { cwd: user.path })
+  assert.equal(output.toString(), 'hello, Franz\n')
+})
+
+test('the program of the README runs as it stands there', async () => {
+  const [, program] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}README.md`, 'utf8'))!
+  writeFileSync(user.of('hello.mjs'), program!)
+  const { output } = await succeed(process.execPath, ['hello.mjs'], { cwd: user.path })
+  assert.equal(output.toString(), 'hello, Franz\n')
+})
+
+test('a program in CommonJS runs, also in a context like that of Jest', async () => {
+  writeFileSync(user.of('program.cjs'), COMMON_PROGRAM)
+  writeFileSync(user.of('like-jest.cjs'), LIKE_JEST)
+  for (const args of [['program.cjs'], ['like-jest.cjs', 'program.cjs']]) {
+    const { output } = await succeed(process.execPath, args, { cwd: user.path })
+    assert.equal(output.toString(), '0 NONE\n')
+  }
+})
+
+test('records with the schemas of a registry need nothing that the package lacks', async () => {
+  writeFileSync(user.of('registry.cjs'), REGISTRY_PROGRAM)
+  for (const args of [['registry.cjs'], ['like-jest.cjs', 'registry.cjs']]) {
+    const { output } = await succeed(process.execPath, args, { cwd: user.path })
+    assert.equal(output.toString(), '{"count":7}\n'.repeat(3))
+  }
+})
+
+test('a client loads no code for schemas of a registry', async () => {
+  writeFileSync(user.of('client-only.cjs'), "require('ottla'); console.log(Object.keys(require.cache).join('\\n'))")
+  const { output } = await succeed(process.execPath, ['client-only.cjs'], { cwd: user.path })
+  const loaded = output.toString()
+  assert.match(loaded, /index\.cjs/)
+  assert.doesNotMatch(loaded, /registry|avro|json-kind|protobuf/)
+})
+
+test('ES modules and CommonJS share one copy of the code', async () => {
+  writeFileSync(user.of('mixed.mjs'), MIXED_PROGRAM)
+  const { output } = await succeed(process.execPath, ['mixed.mjs'], { cwd: user.path })
+  assert.equal(output.toString(), 'true\n')
+})
+
+test('a bundler can make one file of a program, in both formats', async () => {
+  writeFileSync(user.of('bundled.mjs'), BUNDLED_PROGRAM)
+  for (const [format, name] of [
+    ['cjs', 'bundle.cjs'],
+    ['esm', 'bundle.mjs'],
+  ] as const) {
+    // The folder of the bundle has no node_modules.
+    const file = bundles.of(name)
+    const output = { format, file, codeSplitting: false }
+    await Rolldown.build({ input: user.of('bundled.mjs'), platform: 'node', output, logLevel: 'silent' })
+    const told = await succeed(process.execPath, [file], { cwd: bundles.path })
+    assert.equal(told.output.toString(), 'BrokersUnreachableError\n')
+  }
+})
+
+test('the files that older tools look for are there', () => {
+  const { main, types, typesVersions } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
+  for (const path of [main, types, ...Object.values<string[]>(typesVersions['*']).flat()]) {
+    assert.ok(existsSync(user.of('node_modules/ottla', path)), path)
+  }
+})
+
+test('who does not use NestJS installs nothing of it, and who does gets its transport', async () => {
+  const loading = ['--input-type=module', '--eval', "import 'ottla/nestjs'"]
+  const without = await run(process.execPath, loading, { cwd: user.path })
+  assert.match(without.errors, /Cannot find module '@nestjs\/microservices'/)
+  for (const name of ['@nestjs', 'reflect-metadata', 'rxjs'])
+    symlinkSync(`${REPOSITORY}node_modules/${name}`, user.of('node_modules', name))
+  writeFileSync(user.of('nest.mjs'), NEST_PROGRAM)
+  const { output } = await succeed(process.execPath, ['nest.mjs'], { cwd: user.path })
+  assert.equal(output.toString(), 'hello, Franz\n')
+  const [, service] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}docs/nestjs.md`, 'utf8'))!
+  writeFileSync(user.of('app.module.ts'), 'export class AppModule {}')
+  writeFileSync(user.of('service.ts'), service!)
+  const strict = ['--strict', '--target', 'esnext', '--module', 'nodenext', '--skipLibCheck']
+  const types = await run(TSC, ['--noEmit', ...strict, 'service.ts'], { cwd: user.path })
+  assert.equal(types.output.toString(), '')
+})
+
+test('a test cluster and a client run under fake timers, whether those are installed before or after the import', async () => {
+  writeFileSync(user.of('fake-timers.cjs'), FAKE_TIMERS_PROGRAM)
+  for (const when of ['before', 'after']) {
+    const { output } = await succeed(process.execPath, ['like-jest.cjs', 'fake-timers.cjs', when], { cwd: user.path })
+    assert.equal(output.toString(), '2 records\n')
+  }
+})
+
+/** Returns the output of short-run.mjs. */
+async function shortRun(name: string, [runtime, ...flags]: readonly [string, ...string[]]): Promise<string> {
+  using authority = await CertificateAuthority.make()
+  const { cert, key } = await authority.certify('broker')
+  copyFileSync(`${REPOSITORY}tests/compat/short-run.mjs`, user.of('short-run.mjs'))
+  const args = [...flags, 'short-run.mjs', authority.cert, cert, key, user.of(`${name}-data`)]
+  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  return (await succeed(runtime, args, { cwd: user.path, env })).output.toString()
+}
+
+for (const command of [['bun'], ['deno', 'run', '--allow-all']] as const) {
+  const [runtime] = command
+  test(`the client and a broker with a disk work on ${runtime}`, needsOpenssl, async (t) => {
+    const found = await run(runtime, ['--version']).catch(() => null)
+    if (found?.exitCode !== 0) return t.skip(`${runtime} is not installed`)
+    assert.match(await shortRun(runtime, command), /^done on /)
+  })
+}
+
+for (const [age, findNode] of [
+  ['newest', async () => process.execPath],
+  ['oldest', oldestNode],
+] as const) {
+  test(
+    `the client, the broker and the command work on the ${age} Node that the package supports`,
+    needsOpenssl,
+    async (t) => {
+      const node = await findNode()
+      if (node === null) return t.skip('npm does not bring the oldest Node')
+      const { output: version } = await succeed(node, ['--version'])
+      assert.equal(await shortRun(age, [node]), `done on ${version}`)
+    },
+  )
+}

@@ -1,0 +1,66 @@
+/**
+ * BullMQ on Debian's `redis-server`, as a process with its own data and port. BullMQ is installed into a cache outside the repository.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { freePorts } from '../../support/etcd-process.ts'
+import { installedModule } from './installed-module.ts'
+import type { JobClient, JobServer } from './job-clients.ts'
+
+export const BULLMQ_VERSION = '6.9.0'
+const IOREDIS = 'ioredis@5'
+
+/** What the comparison uses of BullMQ. */
+interface BullMq {
+  Queue: new (
+    name: string,
+    options: object,
+  ) => {
+    add(name: string, data: object): Promise<unknown>
+    addBulk(jobs: readonly object[]): Promise<unknown>
+    close(): Promise<void>
+  }
+  Worker: new (
+    name: string,
+    handler: (job: { data: never }) => Promise<unknown>,
+    options: object,
+  ) => { close(): Promise<void> }
+}
+
+/** `synced`: an fsync before each reply. Otherwise Redis's default, which is a snapshot every few minutes. */
+export async function startBullMq(directory: string, { synced }: { synced: boolean }): Promise<JobServer> {
+  const { Queue, Worker } = await installedModule<BullMq>('bullmq', { version: BULLMQ_VERSION, peers: [IOREDIS] })
+  const [port] = await freePorts(1)
+  const durability = synced ? ['--appendonly', 'yes', '--appendfsync', 'always'] : []
+  const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, ...durability]
+  const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  const kill = (): void => void child.kill('SIGKILL')
+  process.once('exit', kill)
+  const closed = once(child, 'close')
+  let log = ''
+  child.stdout.on('data', (chunk) => (log += chunk))
+  while (!log.includes('Ready to accept connections')) {
+    if (child.exitCode !== null) throw new Error(`redis-server has ended:\n${log}`)
+    await Promise.race([once(child.stdout, 'data'), closed])
+  }
+  const connection = { host: '127.0.0.1', port }
+  const connect = (name: string): JobClient => {
+    const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } })
+    const parts: { close(): Promise<void> }[] = [queue]
+    return {
+      add: (job) => queue.add('job', job),
+      addAll: (jobs) => queue.addBulk(jobs.map((data) => ({ name: 'job', data }))),
+      work: (handler, { concurrency }) =>
+        void parts.unshift(new Worker(name, async ({ data }) => handler(data), { connection, concurrency })),
+      close: async () => {
+        for (const part of parts) await part.close()
+      },
+    }
+  }
+  const stop = async (): Promise<void> => {
+    process.off('exit', kill)
+    kill()
+    await closed
+  }
+  return { connect, [Symbol.asyncDispose]: stop }
+}

@@ -1,0 +1,191 @@
+/**
+ * A process with consumers of a share group, each with a client and a network of its own. They accept, release and reject records, hang for
+ * longer than a lock lasts, leave and come back, and their connections are cut. Every step is written to the standard output before it
+ * has an effect, so nothing is missing when the process is killed. After a line on the standard input they accept everything.
+ */
+import { type Random, seededRandom } from '@ottla/base'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { openClient } from '@ottla/client'
+import { ShareConsumer, type ShareRecord } from '@ottla/client/consumer'
+import { UnsteadyNetwork } from '../../chaos/faults/unsteady-network.ts'
+import type { ConsumerProcessOptions, Decision, QueueWord } from './queue-words.ts'
+
+const RECORDS_MAX = 10
+const WORK_MS_MAX = 40
+const LIFE_MS_MAX = 30_000
+const COMMIT_MS = 250
+const REST_MS = 200
+const CUT_ONE_IN = 300
+const HANGS_ONE_IN = 300
+/** Of the time of a lock. */
+const HANGS_FOR = 1.5
+/** Of the time of a lock. The client renews locks when a third of it has passed. */
+const LATE_AFTER = 1 / 3
+/** A record that comes faster was there already, and its lock began earlier. */
+const AT_ONCE_MS = 5
+/** For the way of the reply. The broker's lock begins before. */
+const REPLY_MS_MAX = 1_500
+
+const options = JSON.parse(process.argv[2]!) as ConsumerProcessOptions
+let isCalm = false
+let deliveries = 0
+process.stdin.once('data', () => {
+  isCalm = true
+})
+process.stdin.once('end', () => process.exit(0))
+
+function tell(word: QueueWord): void {
+  process.stdout.write(`${JSON.stringify(word)}\n`)
+}
+
+function tellCut(name: string): void {
+  const atMs = systemClock.wallMs()
+  tell({ cut: name, sinceMs: atMs, atMs })
+}
+
+class ToldNetwork extends UnsteadyNetwork {
+  readonly #name: string
+
+  constructor(name: string, random: Random) {
+    super(random)
+    this.#name = name
+  }
+
+  override cutAt(bytes: number): number | null {
+    this.cutOneIn = isCalm ? 0 : CUT_ONE_IN
+    const at = super.cutAt(bytes)
+    if (at !== null) tellCut(this.#name)
+    return at
+  }
+}
+
+/** What a consumer has said, and whose answer it does not know yet. */
+class Sayings {
+  readonly #consumer: ShareConsumer
+  readonly #name: string
+  #open: string[] = []
+
+  constructor(consumer: ShareConsumer, name: string) {
+    this.#consumer = consumer
+    this.#name = name
+  }
+
+  /** Returns the id of the delivery. */
+  got({ partition, offset, deliveryCount: count }: ShareRecord, untilMs: number | null): string {
+    const id = `${process.pid}-${++deliveries}`
+    tell({ got: { partition, offset }, id, by: this.#name, count, atMs: systemClock.wallMs(), untilMs })
+    return id
+  }
+
+  say(record: ShareRecord, id: string, decision: Decision): void {
+    tell({ said: id, decision, atMs: systemClock.wallMs() })
+    this.#open.push(id)
+    record[decision]()
+  }
+
+  /** It also shows how long the brokers take. A lock that is renewed too late has ended. */
+  async commit(): Promise<void> {
+    const stored = this.#open
+    this.#open = []
+    const sinceMs = systemClock.wallMs()
+    const isStored = await this.#consumer.commit().then(
+      () => true,
+      () => false,
+    )
+    const atMs = systemClock.wallMs()
+    if (isStored && stored.length > 0) tell({ stored, atMs })
+    if (atMs - sinceMs > options.lockMs * LATE_AFTER) tell({ cut: this.#name, sinceMs, atMs })
+  }
+}
+
+function decide(random: Random): Decision {
+  const luck = isCalm ? 0 : random.below(100)
+  if (luck < 85) return 'accept'
+  return luck < 96 ? 'release' : 'reject'
+}
+
+async function work(random: Random): Promise<void> {
+  if (!isCalm && random.below(HANGS_ONE_IN) === 0) await systemTimers.sleep(options.lockMs * HANGS_FOR)
+  else await systemTimers.sleep(random.below(WORK_MS_MAX))
+}
+
+interface Life {
+  readonly random: Random
+  readonly consumer: ShareConsumer
+  readonly sayings: Sayings
+  readonly signal: AbortSignal
+}
+
+/** The client renews the locks of handlers that take long. */
+async function handleEach({ random, consumer, sayings, signal }: Life): Promise<void> {
+  const committing = new AbortController()
+  const commits = (async () => {
+    while (!committing.signal.aborted) {
+      await systemTimers.sleep(COMMIT_MS)
+      await sayings.commit()
+    }
+  })()
+  try {
+    await consumer.forEach(
+      async (record) => {
+        const id = sayings.got(record, null)
+        await work(random)
+        sayings.say(record, id, decide(random))
+      },
+      { signal, concurrency: 2 },
+    )
+  } finally {
+    committing.abort()
+    await commits
+  }
+}
+
+/** A record whose lock has ended while the program did something else is accepted nevertheless, and this must be refused. */
+async function decideOnEach({ random, consumer, sayings, signal }: Life): Promise<void> {
+  const records = consumer.records({ signal })
+  let takenMs = 0
+  for (;;) {
+    const askedMs = systemClock.wallMs()
+    const record = (await records.next()).value as ShareRecord
+    if (systemClock.wallMs() - askedMs > AT_ONCE_MS) takenMs = askedMs
+    const id = sayings.got(record, takenMs + options.lockMs - REPLY_MS_MAX)
+    await work(random)
+    sayings.say(record, id, decide(random))
+    if (random.below(RECORDS_MAX) === 0) await sayings.commit()
+  }
+}
+
+async function live(name: string, random: Random): Promise<void> {
+  const { bootstrap, group, topic } = options
+  const network = new ToldNetwork(name, random)
+  const client = await openClient({
+    bootstrap,
+    clientId: name,
+    waitForBrokersMs: 60_000,
+    ports: { network },
+    onEvent: ({ type }) => {
+      if (type === 'connection-lost') tellCut(name)
+    },
+  })
+  const consumer = ShareConsumer.join(client, { group, topics: [topic], recordsMax: RECORDS_MAX })
+  const sayings = new Sayings(consumer, name)
+  const signal = AbortSignal.timeout(1 + random.below(LIFE_MS_MAX))
+  const reading = random.below(2) === 0 ? handleEach : decideOnEach
+  await reading({ random, consumer, sayings, signal }).catch((error: Error) => {
+    if (!signal.aborted) tell({ note: `${name}: ${error.name}: ${error.message}` })
+  })
+  await sayings.commit()
+  tellCut(name)
+  await consumer.leave()
+  await client[Symbol.asyncDispose]()
+}
+
+for (const name of options.names) {
+  const random = seededRandom(`${options.seed} ${name}`)
+  void (async () => {
+    for (;;) {
+      await live(name, random).catch((error: Error) => tell({ note: `${name}: ${error.name}: ${error.message}` }))
+      await systemTimers.sleep(REST_MS)
+    }
+  })()
+}

@@ -1,0 +1,272 @@
+/**
+ * A queue under fire: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 consumers of a share group work on
+ * three partitions, to which records are written all the time. The consumers accept, release and reject, hang for longer than a lock lasts,
+ * lose their connections and are killed; three brokers are killed and come back. Then everything heals. Fails if a record is lost,
+ * finished twice, delivered again after it was finished, or with two consumers at a time, or if the queue does not become empty.
+ */
+import { type ChildProcessByStdio, spawn } from 'node:child_process'
+import type { Readable, Writable } from 'node:stream'
+import { parseArgs } from 'node:util'
+import { type Random, seededRandom } from '@ottla/base'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, describeTopics, incrementalAlterConfigs, listGroupOffsets } from '@ottla/client/admin'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { readTopic } from '@ottla/client/testing/whole-topic.ts'
+import { CLUSTERS, type FaultyCluster } from '../../chaos/faults/clusters.ts'
+import { NODE26 } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { type Letter, QueueLedger } from './queue-ledger.ts'
+import type { ConsumerProcessOptions, QueuePlace, QueueWord } from './queue-words.ts'
+
+const TOPIC = 'jobs'
+const LETTERS = 'dlq.jobs'
+const GROUP = 'workers'
+const PARTITIONS = 3
+const PROCESSES = 5
+const CONSUMERS_EACH = 10
+const DELIVERIES_MAX = 5
+const LOCK_MS = 10_000
+const BROKER_SETTINGS = {
+  'group.share.min.record.lock.duration.ms': '1000',
+  'group.share.record.lock.duration.ms': `${LOCK_MS}`,
+  'group.share.delivery.count.limit': `${DELIVERIES_MAX}`,
+}
+
+const SEND_MS = 50
+const RECORDS_A_TURN = 10
+const LOOK_MS = 250
+const KILL_REST_MS_MAX = 8_000
+const ABSENCE_MS_MAX = 2_000
+/** By then a broker that was killed is out of the in-sync sets. */
+const NOTICED_MS_MAX = 5_000
+const STORIES_MAX = 5
+/** After the last fault. A member that was killed is removed after 45 s, but its records come back at once. */
+const EMPTY_MS_MAX = 60_000
+
+const { values } = parseArgs({
+  options: { seconds: { type: 'string', default: '90' }, seed: { type: 'string', default: '1' } },
+})
+
+const beganMs = systemClock.monotonicMs()
+const say = (text: string): void => {
+  const seconds = ((systemClock.monotonicMs() - beganMs) / 1000).toFixed(1).padStart(6)
+  process.stdout.write(`${seconds} s  ${text}\n`)
+}
+
+/** A process with consumers, and another one in its place when it has been killed. */
+class Workers {
+  readonly #options: ConsumerProcessOptions
+  readonly #ledger: QueueLedger
+  #child: ChildProcessByStdio<Writable, Readable, null>
+  #rest = ''
+
+  constructor(options: ConsumerProcessOptions, ledger: QueueLedger) {
+    this.#options = options
+    this.#ledger = ledger
+    this.#child = this.#start(0)
+  }
+
+  async replace(life: number, random: Random): Promise<void> {
+    const atMs = systemClock.wallMs()
+    await this.end()
+    for (const name of this.#options.names) this.#ledger.cut(name, { sinceMs: atMs, atMs })
+    await systemTimers.sleep(random.below(ABSENCE_MS_MAX))
+    this.#child = this.#start(life)
+  }
+
+  /** The consumers accept everything from now on. */
+  calmDown(): void {
+    this.#child.stdin.write('calm\n')
+  }
+
+  async end(): Promise<void> {
+    const child = this.#child
+    const ended = new Promise((resolve) => child.once('close', resolve))
+    child.kill('SIGKILL')
+    await ended
+  }
+
+  #start(life: number): ChildProcessByStdio<Writable, Readable, null> {
+    const options = { ...this.#options, seed: `${this.#options.seed} ${life}` }
+    const program = new URL('consumer-process.ts', import.meta.url).pathname
+    const child = spawn(NODE26, [program, JSON.stringify(options)], { stdio: ['pipe', 'pipe', 'inherit'] })
+    child.stdin.on('error', () => {})
+    this.#rest = ''
+    child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
+    return child
+  }
+
+  #take(text: string): void {
+    const lines = (this.#rest + text).split('\n')
+    this.#rest = lines.pop()!
+    for (const line of lines) {
+      const word = JSON.parse(line) as QueueWord
+      if ('note' in word) say(word.note)
+      else this.#ledger.take(word)
+    }
+  }
+}
+
+async function prepare(client: Client): Promise<void> {
+  const configs = { 'min.insync.replicas': '2' }
+  const made = await createTopics(client, [
+    { name: TOPIC, partitions: PARTITIONS, replicationFactor: 3, configs },
+    {
+      name: LETTERS,
+      partitions: PARTITIONS,
+      replicationFactor: 3,
+      configs: { ...configs, 'errors.deadletterqueue.group.enable': 'true' },
+    },
+  ])
+  const settings = { 'share.auto.offset.reset': 'earliest', 'errors.deadletterqueue.topic.name': LETTERS }
+  const changes = Object.entries(settings).map(([name, value]) => ({ name, operation: 'set', value }) as const)
+  const set = await incrementalAlterConfigs(client, [{ resource: { type: 'group', name: GROUP }, changes }])
+  for (const { error } of [...made, ...set]) if (error) throw error
+}
+
+/** Writes without a pause until the signal, and returns the places of all records that were acknowledged. */
+async function feed(bootstrap: string, signal: AbortSignal): Promise<readonly QueuePlace[]> {
+  const client = await openClient({ bootstrap, waitForBrokersMs: 30_000 })
+  const producer = new Producer(client)
+  const stored: QueuePlace[] = []
+  const outcomes = new Set<Promise<void>>()
+  for (let sent = 0; !signal.aborted; ) {
+    await producer.writable()
+    for (let i = 0; i < RECORDS_A_TURN; i++) {
+      const outcome = producer.send(TOPIC, { key: `${sent}`, value: `job ${sent++}` }).then(
+        (place) => void stored.push(place),
+        () => undefined,
+      )
+      outcomes.add(outcome)
+      void outcome.then(() => outcomes.delete(outcome))
+    }
+    await systemTimers.sleep(SEND_MS)
+  }
+  await Promise.all(outcomes)
+  await producer.close()
+  await client[Symbol.asyncDispose]()
+  return stored
+}
+
+/** Whether all replicas are in sync. On a busy machine a broker takes long to come back. */
+async function isWhole(client: Client): Promise<boolean> {
+  const topics = await describeTopics(client, [TOPIC, LETTERS], { timeoutMs: 1_000 }).catch(() => [])
+  return topics.length > 0 && topics.every(({ partitions }) => partitions.every(({ isr }) => isr.length === 3))
+}
+
+async function watchLeaders(client: Client, ledger: QueueLedger, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const [topic] = await describeTopics(client, [TOPIC], { timeoutMs: 1_000 }).catch(() => [])
+    const known = (topic?.partitions ?? []).toSorted((a, b) => a.partition - b.partition)
+    const epochs = known.map(({ leader, leaderEpoch }) => (leader === null || leader < 0 ? null : leaderEpoch))
+    ledger.leaders(epochs.length === PARTITIONS ? epochs : [null, null, null], systemClock.wallMs())
+    await systemTimers.sleep(LOOK_MS)
+  }
+}
+
+interface Scene {
+  readonly cluster: FaultyCluster
+  readonly client: Client
+  readonly workers: readonly Workers[]
+  readonly ledger: QueueLedger
+}
+
+async function fight({ cluster, client, workers, ledger }: Scene): Promise<void> {
+  const random = seededRandom(`fire ${values.seed}`)
+  while (ledger.deliveryCount === 0) await systemTimers.sleep(LOOK_MS)
+  const endMs = systemClock.monotonicMs() + Number(values.seconds) * 1000
+  let nextKillMs = 0
+  for (let life = 1; systemClock.monotonicMs() < endMs; life++) {
+    await systemTimers.sleep(random.below(KILL_REST_MS_MAX))
+    const progress = `${ledger.deliveryCount} deliveries, ${ledger.finishedCount} records finished`
+    const mayKill = random.below(2) === 0 && systemClock.monotonicMs() > nextKillMs
+    if (mayKill && (await isWhole(client))) {
+      const id = cluster.mortalIds[random.below(cluster.mortalIds.length)]!
+      say(`${progress}; broker ${id} is killed`)
+      await cluster.kill(id)
+      nextKillMs = systemClock.monotonicMs() + NOTICED_MS_MAX
+    } else {
+      const at = random.below(workers.length)
+      say(`${progress}; ${CONSUMERS_EACH} consumers are killed`)
+      await workers[at]!.replace(life, random)
+    }
+  }
+}
+
+/** Returns false if records are left that no consumer finishes. */
+async function becomesEmpty(client: Client): Promise<boolean> {
+  const endMs = systemClock.monotonicMs() + EMPTY_MS_MAX
+  while (systemClock.monotonicMs() < endMs) {
+    // The last broker that was killed may still be away.
+    const offsets = await listGroupOffsets(client, GROUP).catch(() => [])
+    if (offsets.length === PARTITIONS && offsets.every(({ lag }) => lag === 0)) return true
+    await systemTimers.sleep(LOOK_MS)
+  }
+  say(`left: ${JSON.stringify(await listGroupOffsets(client, GROUP))}`)
+  return false
+}
+
+function letterOf({ headers, timestampMs }: ConsumerRecord): Letter {
+  const header = (name: string) => String(headers.find(({ key }) => key === `__dlq.errors.${name}`)?.value)
+  return {
+    partition: Number(header('partition')),
+    offset: Number(header('offset')),
+    count: Number(header('delivery.count')),
+    isRejected: header('message').includes('rejected'),
+    atMs: timestampMs,
+  }
+}
+
+/** What happened to some of the wrong records, of each kind of fault. */
+function storiesOf(ledger: QueueLedger, faults: readonly string[]): string[] {
+  const kinds = new Map(faults.map((fault) => [fault.replaceAll(/\d+/g, ''), fault.split(' ')[0]!]))
+  return [...new Set(kinds.values())]
+    .slice(0, STORIES_MAX)
+    .flatMap((key) => ledger.story(key).map((line) => `${key}: ${line}`))
+}
+
+async function run(): Promise<readonly string[]> {
+  using directory = new TempDirectory('fire')
+  await using cluster = await CLUSTERS.ottla(directory.path, BROKER_SETTINGS)
+  const { bootstrap } = cluster
+  await using client = await openClient({ bootstrap, waitForBrokersMs: 30_000 })
+  await prepare(client)
+  const ledger = new QueueLedger({ deliveriesMax: DELIVERIES_MAX })
+  const [feeding, watching] = [new AbortController(), new AbortController()]
+  const stored = feed(bootstrap, feeding.signal)
+  const watched = watchLeaders(client, ledger, watching.signal)
+  const shared = { bootstrap, group: GROUP, topic: TOPIC, lockMs: LOCK_MS, seed: values.seed }
+  const workers = Array.from({ length: PROCESSES }, (_, at) => {
+    const names = Array.from({ length: CONSUMERS_EACH }, (_, i) => `consumer ${at * CONSUMERS_EACH + i + 1}`)
+    return new Workers({ ...shared, names }, ledger)
+  })
+  await fight({ cluster, client, workers, ledger })
+  say('no more faults')
+  feeding.abort()
+  for (const one of workers) one.calmDown()
+  const acknowledged = await stored
+  const isEmpty = await becomesEmpty(client)
+  watching.abort()
+  await watched
+  await Promise.all(workers.map((one) => one.end()))
+  const log = await readTopic(client, TOPIC)
+  const letters = (await readTopic(client, LETTERS)).map(letterOf)
+  say(
+    `${log.length} records, ${ledger.deliveryCount} deliveries, ${ledger.finishedCount} accepted or rejected for certain, ${letters.length} dead letters`,
+  )
+  const inLog = new Set(log.map(({ partition, offset }) => `${partition}@${offset}`))
+  const missing = acknowledged.filter(({ partition, offset }) => !inLog.has(`${partition}@${offset}`))
+  const faults = ledger.faults({ log, letters })
+  for (const line of storiesOf(ledger, faults)) say(line)
+  return [
+    ...(isEmpty ? [] : ['The queue does not become empty']),
+    ...missing.map(({ partition, offset }) => `${partition}@${offset} was acknowledged to the producer, and is gone`),
+    ...faults,
+  ]
+}
+
+const faults = await run()
+for (const fault of faults) say(`WRONG: ${fault}`)
+process.exit(faults.length > 0 ? 1 : 0)

@@ -1,0 +1,171 @@
+/**
+ * Knows what the consumers of a share group got and said, and finds what is wrong about it: a record that is lost, finished twice, delivered
+ * again after it was finished, or with two consumers at a time.
+ *
+ * Only the leader of a partition knows which consumer has a record. So another leader delivers it once more, and deliveries are compared only
+ * while the partition keeps its leader.
+ */
+import { getOrInsert } from '@ottla/base'
+import type { Decision, QueuePlace, QueueWord } from './queue-words.ts'
+
+interface Delivery {
+  readonly place: QueuePlace
+  readonly by: string
+  readonly count: number
+  readonly gotMs: number
+  readonly untilMs: number
+  decision: Decision | null
+  saidMs: number
+  /** When the consumer knew that its word counts; Infinity if it never did. */
+  storedMs: number
+}
+
+/** The consumer may have lost its records at some time in between. */
+interface Cut {
+  readonly sinceMs: number
+  readonly atMs: number
+}
+
+/** A record of the topic for dead letters. */
+export interface Letter extends QueuePlace {
+  readonly count: number
+  readonly isRejected: boolean
+  readonly atMs: number
+}
+
+const FAULTS_MAX = 20
+/** Brokers and the observer hear of a new leader within this time. */
+const NEWS_MS_MAX = 1_500
+
+export class QueueLedger {
+  readonly #deliveriesMax: number
+  /** By record. */
+  readonly #deliveries = new Map<string, Delivery[]>()
+  readonly #byId = new Map<string, Delivery>()
+  /** By consumer: when it has lost its records, in this order. */
+  readonly #cuts = new Map<string, Cut[]>()
+  readonly #leaders: { readonly atMs: number; readonly epochs: readonly (number | null)[] }[] = []
+
+  constructor({ deliveriesMax }: { readonly deliveriesMax: number }) {
+    this.#deliveriesMax = deliveriesMax
+  }
+
+  get deliveryCount(): number {
+    return this.#deliveries.values().reduce((sum, all) => sum + all.length, 0)
+  }
+
+  /** How many records were accepted or rejected for certain. */
+  get finishedCount(): number {
+    return this.#deliveries.values().reduce((sum, all) => sum + (all.some(isFinal) ? 1 : 0), 0)
+  }
+
+  take(word: QueueWord): void {
+    if ('got' in word) {
+      const { got: place, by, count, atMs: gotMs, untilMs } = word
+      const got = { place, by, count, gotMs, untilMs: untilMs ?? Infinity }
+      const delivery = { ...got, decision: null, saidMs: Infinity, storedMs: Infinity }
+      getOrInsert(this.#deliveries, keyOf(place), () => []).push(delivery)
+      this.#byId.set(word.id, delivery)
+    } else if ('said' in word) {
+      Object.assign(this.#byId.get(word.said)!, { decision: word.decision, saidMs: word.atMs })
+    } else if ('stored' in word) {
+      for (const id of word.stored) this.#byId.get(id)!.storedMs = word.atMs
+    } else if ('cut' in word) {
+      this.cut(word.cut, word)
+    }
+  }
+
+  cut(consumer: string, { sinceMs, atMs }: Cut): void {
+    getOrInsert(this.#cuts, consumer, () => []).push({ sinceMs, atMs })
+  }
+
+  /** To be called often: the leader epoch of each partition, or null if it is not known. */
+  leaders(epochs: readonly (number | null)[], atMs: number): void {
+    this.#leaders.push({ atMs, epochs })
+  }
+
+  /** At the end, with all records of the log and all dead letters. */
+  faults({ log, letters }: { readonly log: readonly QueuePlace[]; readonly letters: readonly Letter[] }): string[] {
+    const lettersOf = Map.groupBy(letters, keyOf)
+    const faults = log.flatMap((place) => {
+      const deliveries = this.#deliveries.get(keyOf(place)) ?? []
+      const own = lettersOf.get(keyOf(place)) ?? []
+      const texts = [...this.#ends(deliveries, own), ...this.#again(deliveries), ...this.#letterFaults(own)]
+      return texts.map((text) => `${keyOf(place)} ${text}`)
+    })
+    return faults.slice(0, FAULTS_MAX)
+  }
+
+  /** What became of the record, for a person who looks for the reason of a fault. */
+  story(key: string): string[] {
+    return (this.#deliveries.get(key) ?? []).map((delivery) => {
+      const { by, count, gotMs, decision, saidMs, storedMs } = delivery
+      const after = (ms: number): string => (ms === Infinity ? 'never' : `after ${ms - gotMs} ms`)
+      const cut = after(this.#cutMs(delivery))
+      const when = new Date(gotMs).toISOString().slice(11, 23)
+      return `${when} delivery ${count} to ${by}; ${decision} ${after(saidMs)}, stored ${after(storedMs)}, cut ${cut}`
+    })
+  }
+
+  /** How the record has ended. */
+  *#ends(deliveries: readonly Delivery[], letters: readonly Letter[]): Generator<string> {
+    const final = deliveries.filter(isFinal)
+    const mayBeFinal = deliveries.some(({ decision }) => decision === 'accept' || decision === 'reject')
+    if (letters.length === 0 && !mayBeFinal) yield `was lost after ${deliveries.length} deliveries`
+    if (final.length > 1) yield `was finished by ${final.map(({ by }) => by).join(' and ')}`
+    const accepted = final.find(({ decision }) => decision === 'accept')
+    const isBoth = letters.some(({ partition, atMs }) => {
+      // A leader that dies after the letter leaves the record to the next one.
+      return accepted !== undefined && this.#hasKeptLeader(partition, atMs, accepted.storedMs)
+    })
+    if (isBoth) yield `was accepted by ${accepted!.by}, and given up`
+    const rejected = final.find(({ decision }) => decision === 'reject')
+    if (rejected !== undefined && letters.length === 0) yield `was rejected by ${rejected.by}, and has no dead letter`
+  }
+
+  *#again(deliveries: readonly Delivery[]): Generator<string> {
+    for (const one of deliveries) {
+      if (one.count > this.#deliveriesMax) yield `was delivered ${one.count} times`
+      for (const next of deliveries) {
+        if (next === one || next.gotMs < one.gotMs) continue
+        const isOver = isFinal(one) && next.gotMs > one.storedMs
+        const isHeld = next.gotMs < this.#heldUntilMs(one)
+        if (!(isOver || isHeld) || !this.#hasKeptLeader(one.place.partition, one.gotMs, next.gotMs)) continue
+        if (isOver) yield `came to ${next.by} after ${one.by} had finished it`
+        else yield `was with ${one.by} and ${next.by} at a time`
+      }
+    }
+  }
+
+  *#letterFaults(letters: readonly Letter[]): Generator<string> {
+    for (const { count, isRejected } of letters) {
+      if (!isRejected && count !== this.#deliveriesMax) yield `was given up after ${count} deliveries`
+    }
+    const [first, second] = letters
+    if (second === undefined) return
+    if (this.#hasKeptLeader(first!.partition, first!.atMs, second.atMs)) yield 'has two dead letters'
+  }
+
+  #heldUntilMs(delivery: Delivery): number {
+    return Math.min(delivery.untilMs, delivery.saidMs, this.#cutMs(delivery))
+  }
+
+  #cutMs({ by, gotMs }: Delivery): number {
+    return this.#cuts.get(by)?.find(({ atMs }) => atMs >= gotMs)?.sinceMs ?? Infinity
+  }
+
+  #hasKeptLeader(partition: number, ...betweenMs: readonly [number, number]): boolean {
+    const [fromMs, untilMs] = [Math.min(...betweenMs) - NEWS_MS_MAX, Math.max(...betweenMs) + NEWS_MS_MAX]
+    const known = this.#leaders.filter(({ atMs }) => atMs >= fromMs && atMs <= untilMs)
+    const epochs = new Set(known.map(({ epochs }) => epochs[partition]))
+    return epochs.size === 1 && !epochs.has(null)
+  }
+}
+
+function isFinal({ decision, storedMs }: Delivery): boolean {
+  return decision !== null && decision !== 'release' && storedMs < Infinity
+}
+
+function keyOf({ partition, offset }: QueuePlace): string {
+  return `${partition}@${offset}`
+}

@@ -1,0 +1,127 @@
+/**
+ * A producer that wants 50 MB a second has a quota of 1 MB a second, first Ottla's client, then librdkafka. Prints its rate, and what
+ * another client notices that writes a record every 10 ms with acks=all and reads it. Exits with 1 if the rate is more than a tenth
+ * away from the quota. In the first minute it is: as in Kafka, ten seconds' worth may come at once.
+ *
+ * npm run interop -- quotas [--seconds 120]
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { parseArgs } from 'node:util'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { type Client, openClient } from '@ottla/client'
+import { alterQuotas, createTopics } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { NODE26, PYTHON } from '../../support/processes.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { GREEDY_PER_SECOND, GREEDY_RECORD_BYTES } from './load.ts'
+
+const { values } = parseArgs({ options: { seconds: { type: 'string', default: '120' } } })
+const LIMITED_MS = Number(values.seconds) * 1000
+const ALONE_MS = Math.min(10_000, LIMITED_MS)
+const EVERY_MS = 10
+const QUOTA = 1_000_000
+const LATEST = -1
+/** The value of the last record of a client that writes and reads. */
+const LAST = 'last'
+
+interface Greedy {
+  readonly name: string
+  readonly clientId: string
+  readonly start: (bootstrap: string, topic: string) => ChildProcess
+}
+
+const fileOf = (name: string): string => new URL(name, import.meta.url).pathname
+const GREEDY: readonly Greedy[] = [
+  {
+    name: 'Ottla’s client',
+    clientId: 'greedy',
+    start: (...args) =>
+      spawn(NODE26, [fileOf('greedy.ts'), ...args], {
+        stdio: ['pipe', 'ignore', 'inherit'],
+      }),
+  },
+  {
+    name: 'librdkafka',
+    clientId: 'greedy-librdkafka',
+    start: (...args) =>
+      spawn(PYTHON, [fileOf('greedy.py'), ...args, String(GREEDY_RECORD_BYTES), String(GREEDY_PER_SECOND)], {
+        stdio: ['pipe', 'ignore', 'inherit'],
+      }),
+  },
+]
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+/** Bytes of records in the topic. */
+async function bytesOf(client: Client, topic: string): Promise<number> {
+  const connection = await client.connections.any()
+  const topics = [{ name: topic, partitions: [{ partitionIndex: 0, timestamp: LATEST }] }]
+  const answer = await connection.request(ListOffsets, { replicaId: -1, isolationLevel: 0, topics })
+  return answer.topics[0]!.partitions[0]!.offset * GREEDY_RECORD_BYTES
+}
+
+/** Writes and reads for a while, and returns how long the records took. */
+async function notice(client: Client, forMs: number): Promise<string> {
+  await using producer = new Producer(client)
+  const assignments = [{ topic: 'other', partition: 0, from: 'end' } as const]
+  await using consumer = await AssignedConsumer.open(client, { assignments })
+  const [acknowledged, read]: [number[], number[]] = [[], []]
+  const reading = (async () => {
+    for await (const { value } of consumer.records()) {
+      if (String(value) === LAST) return
+      read.push(systemClock.monotonicMs() - Number(value))
+    }
+  })()
+  const sends: Promise<void>[] = []
+  const endMs = systemClock.monotonicMs() + forMs
+  while (systemClock.monotonicMs() < endMs) {
+    const sentMs = systemClock.monotonicMs()
+    const sending = producer.send('other', { partition: 0, value: String(sentMs) })
+    sends.push(sending.then(() => void acknowledged.push(systemClock.monotonicMs() - sentMs)))
+    await systemTimers.sleep(EVERY_MS)
+  }
+  await Promise.all(sends)
+  await producer.send('other', { partition: 0, value: LAST })
+  await reading
+  return `${sends.length} records, acknowledged in ${shown(acknowledged)}, read in ${shown(read)}`
+}
+
+function shown(times: number[]): string {
+  const sorted = times.toSorted((a, b) => a - b)
+  const at = (share: number) => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!.toFixed(1)
+  return `${at(0.5)} ms (99 %: ${at(0.99)} ms)`
+}
+
+async function tryOne(client: Client, greedy: Greedy, bootstrap: string): Promise<boolean> {
+  const during = async (limit: number | null, forMs: number) => {
+    const topic = `${greedy.clientId}-${limit ?? 'unlimited'}`
+    await createTopics(client, [{ name: topic, partitions: 1 }])
+    await alterQuotas(client, [{ entity: { 'client-id': greedy.clientId }, values: { producer_byte_rate: limit } }])
+    const child = greedy.start(bootstrap, topic)
+    try {
+      while ((await bytesOf(client, topic)) === 0) await systemTimers.sleep(EVERY_MS)
+      const startMs = systemClock.monotonicMs()
+      const other = await notice(client, forMs)
+      return { rate: (await bytesOf(client, topic)) / ((systemClock.monotonicMs() - startMs) / 1000), other }
+    } finally {
+      child.kill('SIGKILL')
+    }
+  }
+  const free = await during(null, ALONE_MS)
+  say(`${greedy.name} without a quota: ${(free.rate / 1e6).toFixed(1)} MB/s\n  the other client: ${free.other}`)
+  const { rate, other } = await during(QUOTA, LIMITED_MS)
+  say(`${greedy.name} with 1 MB/s: ${(rate / 1e6).toFixed(3)} MB/s\n  the other client: ${other}`)
+  return Math.abs(rate - QUOTA) <= QUOTA / 10
+}
+
+using directory = new TempDirectory('quotas')
+await using broker = await BrokerProcess.start({ dataDir: directory.of('data') })
+await using client = await openClient({ bootstrap: broker.bootstrap, clientId: 'other' })
+await createTopics(client, [{ name: 'other', partitions: 1 }])
+say(`the other client alone: ${await notice(client, ALONE_MS)}`)
+for (const greedy of GREEDY) if (!(await tryOne(client, greedy, broker.bootstrap))) process.exitCode = 1

@@ -1,0 +1,100 @@
+/** The records that Ottla and the serializers of others write and read, with one schema of each kind. */
+import type { LateFormat } from '@ottla/client'
+import type { RegistryFormatOptions, SchemaRegistry } from '@ottla/client/registry'
+
+export interface SchemaCase {
+  readonly name: string
+  readonly type: 'AVRO' | 'JSON' | 'PROTOBUF'
+  readonly schema: string
+  /** Of Protobuf. */
+  readonly message?: string
+  readonly value: object
+}
+
+const AVRO = {
+  type: 'record',
+  name: 'shop.Order',
+  fields: [
+    { name: 'id', type: 'long' },
+    { name: 'book', type: 'string' },
+    { name: 'price', type: 'double' },
+    { name: 'ratio', type: 'float' },
+    { name: 'note', type: ['null', 'string'], default: null },
+    { name: 'state', type: { type: 'enum', name: 'State', symbols: ['OPEN', 'PAID'] } },
+    { name: 'tags', type: { type: 'array', items: 'string' } },
+    { name: 'stock', type: { type: 'map', values: 'int' } },
+    {
+      name: 'buyer',
+      type: { type: 'record', name: 'Buyer', fields: [{ name: 'name', type: 'string' }] },
+    },
+  ],
+}
+
+const PROTOBUF = `syntax = "proto3";
+package shop;
+message Refund { int32 cents = 1; }
+message Order {
+  message Buyer { string name = 1; }
+  string book = 1;
+  double price = 2;
+  repeated string tags = 3;
+  map<string, int32> stock = 4;
+  Buyer buyer = 5;
+  State state = 6;
+  repeated int32 counts = 7;
+}
+enum State { OPEN = 0; PAID = 1; }
+`
+
+const JSON_SCHEMA = {
+  $schema: 'http://json-schema.org/draft-07/schema#',
+  title: 'Order',
+  type: 'object',
+  properties: { id: { type: 'integer' }, book: { type: 'string', minLength: 1 } },
+  required: ['id'],
+}
+
+const ORDER = {
+  book: 'Emma · 爱玛',
+  price: 12.5,
+  tags: ['new', 'old'],
+  stock: { here: 3 },
+  buyer: { name: 'Anna' },
+  state: 'PAID',
+}
+
+export const SCHEMA_CASES: readonly SchemaCase[] = [
+  {
+    name: 'avro',
+    type: 'AVRO',
+    schema: JSON.stringify(AVRO),
+    value: { id: 1_099_511_627_777, ratio: 0.25, note: null, ...ORDER },
+  },
+  { name: 'avro-text', type: 'AVRO', schema: '"string"', value: 'only a text' as unknown as object },
+  { name: 'json', type: 'JSON', schema: JSON.stringify(JSON_SCHEMA), value: { id: 7, book: 'Emma' } },
+  {
+    name: 'protobuf',
+    type: 'PROTOBUF',
+    schema: PROTOBUF,
+    message: 'shop.Order',
+    value: { ...ORDER, counts: [1, -2, 300] },
+  },
+  { name: 'protobuf-first', type: 'PROTOBUF', schema: PROTOBUF, message: 'shop.Refund', value: { cents: 5 } },
+  {
+    name: 'protobuf-nested',
+    type: 'PROTOBUF',
+    schema: PROTOBUF,
+    message: 'shop.Order.Buyer',
+    value: { name: 'Anna' },
+  },
+]
+
+export function formatOf(
+  registry: SchemaRegistry,
+  { type, schema, message }: SchemaCase,
+  options: RegistryFormatOptions = {},
+): LateFormat<unknown> {
+  if (type === 'AVRO') return registry.avro(schema, options)
+  if (type === 'JSON') return registry.json(schema, options)
+  return registry.protobuf(schema, message === undefined ? options : { ...options, message })
+}

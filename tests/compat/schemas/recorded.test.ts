@@ -1,0 +1,38 @@
+/** Records that Confluent's serializers have written (run.ts). The test needs none of them. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, test } from 'node:test'
+import { TypedTopic } from '@ottla/client'
+import { SchemaRegistry } from '@ottla/client/registry'
+import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { formatOf, SCHEMA_CASES } from './cases.ts'
+import { decodedBytes, type Recording, recordedBytes } from './recording.ts'
+import { serveRegistry } from './registry-server.ts'
+
+const recordings = JSON.parse(readFileSync(new URL('./recorded.json', import.meta.url), 'utf8')) as Recording[]
+const fake = new FakeRegistry()
+const server = await serveRegistry(fake)
+const url = `http://127.0.0.1:${server.port}`
+after(async () => await server[Symbol.asyncDispose]())
+
+for (const recording of recordings) {
+  const { by, name, header } = recording
+  test(`${name} of ${by}${header === null ? '' : ', with its schema in a header'}, is read, and written in the same way`, async () => {
+    const one = SCHEMA_CASES.find((candidate) => candidate.name === name)!
+    fake.intercept = (question) => (question.startsWith('GET') ? { status: 200, body: recording.schema } : null)
+    for (const schema of [one.schema, 'latest']) {
+      const topic = new TypedTopic('t', { value: formatOf(new SchemaRegistry({ url }), { ...one, schema }) })
+      const { error, value } = await decodedBytes(topic, recording)
+      assert.deepEqual(error ?? value, one.value)
+    }
+    // JSON may have blanks.
+    if (one.type === 'JSON') return
+    const bare = new TypedTopic('t', { value: formatOf(new SchemaRegistry({ url }), one, { idIn: 'headers' }) })
+    const { bytes } = recordedBytes(await bare.encode({ value: one.value }))
+    assert.ok(recording.bytes.endsWith(bytes), `${recording.bytes} ends with ${bytes}`)
+  })
+}
+
+test('there are records of each kind, from both packages', () => {
+  assert.equal(recordings.length, 2 * 2 * SCHEMA_CASES.length)
+})

@@ -1,0 +1,41 @@
+/** Records as they are kept in recorded.json, and the way to and from the client. */
+
+import type { DecodedRecord, RecordPart, TypedTopic } from '@ottla/client'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { RecordedBytes } from './foreign-programs.ts'
+
+export interface Recording extends RecordedBytes {
+  /** The package that has written it. */
+  readonly by: string
+  /** Of the case. */
+  readonly name: string
+  /** What the registry answers for the schema that the record tells. */
+  readonly schema: object
+}
+
+const HEADER = '__value_schema_id'
+
+export function recordedBytes({ value, headers = [] }: ProducerRecord): RecordedBytes {
+  const header = headers.find(({ key }) => key === HEADER)?.value ?? null
+  return { bytes: hex(value!), header: header && hex(header) }
+}
+
+export async function decodedBytes(
+  topic: TypedTopic<unknown, Promise<unknown>>,
+  recorded: RecordedBytes,
+): Promise<DecodedRecord<string, unknown>> {
+  const place = { topic: topic.name, partition: 0, offset: 0, timestampMs: 0, key: null }
+  const { headers } = partOf(topic.name, recorded)
+  const record: ConsumerRecord = { ...place, value: Buffer.from(recorded.bytes, 'hex'), headers: [...headers] }
+  return await topic.decode(record)
+}
+
+export function partOf(topic: string, { header }: RecordedBytes): RecordPart {
+  const headers = header === null ? [] : [{ key: HEADER, value: Buffer.from(header, 'hex') }]
+  return { topic, part: 'value', headers }
+}
+
+function hex(bytes: string | Uint8Array): string {
+  return Buffer.from(bytes as string).toString('hex')
+}

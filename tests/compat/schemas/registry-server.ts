@@ -1,0 +1,26 @@
+/** A schema registry on this machine, for serializers of others: that of the client's tests, behind a socket. */
+import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
+import type { FakeRegistry, FakeSchema } from '@ottla/client/testing/fake-registry.ts'
+import { descriptorOf, protoText } from './proto-text.ts'
+
+const BODY_BYTES_MAX = 100_000
+
+export async function serveRegistry(registry: FakeRegistry): Promise<HttpServer> {
+  return await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: (request) => answerOf(registry, request) })
+}
+
+async function answerOf(registry: FakeRegistry, request: HttpRequest): Promise<HttpAnswer> {
+  const url = new URL(request.url, 'http://registry')
+  const body = request.method === 'POST' ? String(await request.body(BODY_BYTES_MAX)) : undefined
+  const { status, body: answer } = await registry.answer(request.method, url.pathname, body && asText(body))
+  const isDescriptor = url.searchParams.get('format') === 'serialized' && 'schema' in answer
+  const told = isDescriptor ? { ...answer, schema: descriptorOf(String(answer.schema)) } : answer
+  return { status, contentType: 'application/json', body: JSON.stringify(told) }
+}
+
+/** A descriptor becomes the text that the registry keeps. */
+function asText(body: string): string {
+  const given = JSON.parse(body) as FakeSchema
+  const isDescriptor = given.schemaType === 'PROTOBUF' && !given.schema.includes('syntax')
+  return isDescriptor ? JSON.stringify({ ...given, schema: protoText(given.schema) }) : body
+}

@@ -1,0 +1,137 @@
+/**
+ * `kill -9` keeps the page cache, so it cannot show that data was synced. System calls can. A broker runs under strace.
+ * Each reply to acks=all must leave after a sync that began after its batch was written, and has ended.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, test } from 'node:test'
+import { decodeResponse, encodeRequest, errorName } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { batchOf, connect, createTopic } from '../support/cluster.ts'
+import { needs } from '../support/debian.ts'
+import { RawConnection } from '../support/raw-connection.ts'
+import { HEADER } from '../support/raw-frames.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { TRACED_CALLS, type TracedReply, tracedReplies } from './sync-trace.ts'
+
+const TOPIC = 'traced'
+const PARTITIONS = 3
+const BATCHES = 25
+/** With fewer partitions at one time it depends on the disk whether the journal is used. */
+const JOURNALED = 24
+/** The last version in which requests name topics. */
+const VERSION = 12
+
+const directory = new TempDirectory('sync')
+after(() => directory[Symbol.dispose]())
+const options = await needs('strace')
+
+test('each reply to acks=all leaves after the sync that covers it', options, async (context) => {
+  const replies = await traceOf({ name: 'all', acks: -1, args: ['--set', 'log.journal=false'] })
+  assert.equal(replies.length, PARTITIONS * BATCHES)
+  for (const { written, synced } of replies) {
+    assert(written > 0)
+    assert(synced >= written, `${written} bytes were written, ${synced} of them synced when the reply left`)
+  }
+  context.diagnostic(`${replies.length} replies, ${PARTITIONS} partitions at once`)
+})
+
+test('each reply to acks=all leaves after the sync of the journal that covers it', options, async () => {
+  const args = ['--set', 'log.journal=true']
+  // With several requests in flight the next group may be on its way already.
+  const replies = await traceOf({ name: 'journal', acks: -1, args, perRequest: JOURNALED })
+  assert.equal(replies.length, BATCHES)
+  for (const { written, synced, journal } of replies)
+    assert(synced >= written || (journal.written > 0 && journal.synced >= journal.written), 'It is in one of the files')
+  assert(
+    replies.some(({ written, synced }) => synced < written),
+    'Most are in the journal alone',
+  )
+})
+
+test('replies to acks=1 do not wait for a sync', options, async () => {
+  const replies = await traceOf({ name: 'one', acks: 1 })
+  assert(
+    replies.some(({ written, synced }) => synced < written),
+    'So the trace can tell them apart',
+  )
+})
+
+test('replies to acks=all do not wait where write caching is asked for', options, async () => {
+  const replies = await traceOf({ name: 'cached', acks: -1, args: ['--set', 'log.write.caching=true'] })
+  assert(
+    replies.some(({ written, synced }) => synced < written),
+    'So the trace can tell them apart',
+  )
+})
+
+interface BytesAtReply {
+  readonly written: number
+  readonly synced: number
+}
+
+interface LogAtReply extends BytesAtReply {
+  readonly journal: BytesAtReply
+}
+
+interface Run {
+  readonly name: string
+  readonly acks: -1 | 1
+  readonly args?: readonly string[]
+  /** One connection sends a batch for each of so many partitions at once. Default: each of `PARTITIONS` has a connection. */
+  readonly perRequest?: number
+}
+
+/** For each reply: how many bytes of its partition's log were written and synced when the reply left. */
+async function traceOf({ name, acks, args = [], perRequest }: Run): Promise<LogAtReply[]> {
+  const tracePath = directory.of(`${name}.trace`)
+  const dataDir = directory.of(name)
+  // With -D, strace is not the parent of the broker, so that signals reach the broker.
+  const wrapper = ['strace', '-D', '-f', '-yy', '-s', '0', '-o', tracePath, '-e', `trace=${TRACED_CALLS}`]
+  await using broker = await BrokerProcess.start({ dataDir, args, wrapper })
+  const ports = await produceToEach(broker, { acks, perRequest })
+  await broker.stop()
+  const replies = tracedReplies(readFileSync(tracePath, 'utf8'))
+  return replies
+    .filter(({ clientPort }) => ports.includes(clientPort))
+    .map((reply) => {
+      return logAt(reply, `${dataDir}/${TOPIC}-${ports.indexOf(reply.clientPort)}/${'0'.repeat(20)}.log`)
+    })
+}
+
+function logAt({ written, synced }: TracedReply, log: string): LogAtReply {
+  const at = (path: string): BytesAtReply => ({ written: written.get(path) ?? 0, synced: synced.get(path) ?? 0 })
+  return { ...at(log), journal: at(written.keys().find((path) => path.includes('/.ottla_journal_')) ?? '') }
+}
+
+/** Each connection has one request in flight, and the first partition of its requests is its own. Returns their ports. */
+async function produceToEach(
+  broker: BrokerProcess,
+  { acks, perRequest }: { acks: number; perRequest: number | undefined },
+): Promise<number[]> {
+  await using admin = await connect(broker)
+  await createTopic(admin, { name: TOPIC, partitions: perRequest ?? PARTITIONS })
+  const all = Array.from({ length: perRequest ?? PARTITIONS }, (_, partition) => partition)
+  return await Promise.all(
+    (perRequest === undefined ? all.map((partition) => [partition]) : [all]).map(async (partitions) => {
+      using client = await RawConnection.open(broker)
+      for (let batch = 0; batch < BATCHES; batch++)
+        await produceOne(client, { partitions, acks, value: `record ${batch}` })
+      return client.localPort
+    }),
+  )
+}
+
+async function produceOne(
+  client: RawConnection,
+  { partitions, acks, value }: { partitions: readonly number[]; acks: number; value: string },
+): Promise<void> {
+  const partitionData = partitions.map((index) => ({ index, records: batchOf([value]) }))
+  const topicData = [{ name: TOPIC, partitionData }]
+  for (const part of encodeRequest(Produce, VERSION, HEADER, { acks, timeoutMs: 30_000, topicData })) client.write(part)
+  const frame = await client.frame()
+  assert(frame !== null)
+  const { responses } = decodeResponse(Produce, VERSION, frame)
+  for (const { errorCode } of responses[0]!.partitionResponses) assert.equal(errorName(errorCode), 'NONE')
+}

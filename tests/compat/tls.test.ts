@@ -1,0 +1,102 @@
+/**
+ * Foreign clients, our own client and our command on a listener with TLS that wants certificates. A client that has none, or
+ * none that is trusted, gets its own error quickly, and one line in the log names its address.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { after, test } from 'node:test'
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { AuthenticationError } from '@ottla/client/errors'
+import { Producer } from '@ottla/client/producer'
+import kafkajs from 'kafkajs'
+import { CertificateAuthority, type CertifiedKey } from '../support/certificates.ts'
+import { needs } from '../support/debian.ts'
+import { OTTLA, run, succeed } from '../support/processes.ts'
+import { startSecured, storeSettings, writeKeyStore } from '../support/secured-broker.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const { Kafka, logLevel } = kafkajs
+const directory = new TempDirectory('tls')
+after(() => directory[Symbol.dispose]())
+
+const pem = (path: string): string => readFileSync(path, 'utf8')
+
+const settingsOf = (authority: CertificateAuthority): string[] => [
+  ...storeSettings({ trustStore: authority.cert }),
+  'ssl.client.auth=required',
+  'ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/U',
+  'super.users=User:CLIENT',
+]
+
+const kcatOptions = (ca: string, own: CertifiedKey): string[] =>
+  Object.entries({
+    'security.protocol': 'ssl',
+    'ssl.ca.location': ca,
+    'ssl.certificate.location': own.cert,
+    'ssl.key.location': own.key,
+  }).flatMap(([name, value]) => ['-X', `${name}=${value}`])
+
+test('clients of four kinds share a topic over TLS, and those without the right certificate are told', {
+  ...(await needs('kcat', 'openssl')),
+}, async (t) => {
+  using authority = await CertificateAuthority.make()
+  using strangers = await CertificateAuthority.make()
+  const own = await authority.certify('client')
+  const listeners = ['SSL://127.0.0.1:0']
+  await using broker = await startSecured({ directory, authority, listeners, settings: settingsOf(authority) })
+  const { bootstrap } = broker
+  const ssl = { ca: pem(authority.cert), cert: pem(own.cert), key: pem(own.key) }
+
+  await t.test('the right certificate works', async () => {
+    await using client = await openClient({ bootstrap, ssl })
+    await using producer = new Producer(client)
+    await producer.send('letters', { value: 'from ottla' })
+
+    const kafka = new Kafka({ brokers: [bootstrap], ssl, logLevel: logLevel.NOTHING })
+    const other = kafka.producer()
+    await other.connect()
+    await other.send({ topic: 'letters', messages: [{ value: 'from kafkajs' }] })
+    await other.disconnect()
+
+    const kcat = kcatOptions(authority.cert, own)
+    await succeed('kcat', ['-b', bootstrap, '-P', '-t', 'letters', ...kcat], { input: 'from kcat\n' })
+    const { output } = await succeed('kcat', ['-b', bootstrap, '-C', '-t', 'letters', '-e', '-q', ...kcat])
+    const config = directory.write('client.properties', [
+      'security.protocol=SSL',
+      ...storeSettings({ keyStore: writeKeyStore(directory, 'client', own), trustStore: authority.cert }),
+    ])
+    const ours = await succeed(OTTLA, ['consume', 'letters', '-b', bootstrap, '--command-config', config])
+    for (const text of [output, ours.output]) {
+      assert.deepEqual(text.toString().trim().split('\n'), ['from ottla', 'from kafkajs', 'from kcat'])
+    }
+  })
+
+  await t.test('the name in the certificate decides what a client may do', async () => {
+    const guest = await authority.certify('guest')
+    await using client = await openClient({
+      bootstrap,
+      ssl: { ...ssl, ca: [pem(strangers.cert), pem(authority.cert)], cert: pem(guest.cert), key: pem(guest.key) },
+    })
+    const [outcome] = await createTopics(client, [{ name: 'guests', partitions: 1 }])
+    assert.match(String(outcome!.error), /AUTHORIZATION_FAILED/)
+  })
+
+  await t.test('a wrong one, or none, ends with an error and a line in the log', async () => {
+    const before = broker.logLines.length
+    // Node's server seldom closes the connection before it has sent the reason.
+    const refused = (error: Error) =>
+      error instanceof AuthenticationError || error.message.includes('Do both sides agree on TLS and certificates?')
+    await assert.rejects(openClient({ bootstrap, ssl: { ca: pem(authority.cert) } }), refused)
+    await assert.rejects(openClient({ bootstrap, ssl: { ...ssl, ca: pem(strangers.cert) } }), refused)
+    const stranger = kcatOptions(authority.cert, await strangers.certify('stranger'))
+    const { exitCode } = await run('kcat', ['-b', bootstrap, '-L', '-m', '2', ...stranger])
+    assert.notEqual(exitCode, 0)
+    const plain = await run(OTTLA, ['topic', 'list', '-b', bootstrap])
+    assert.match(plain.errors, /Do both sides agree on TLS/)
+    const told = (await broker.logLinesFrom(before, 3)).join('\n')
+    for (const pattern of [/127\.0\.0\.1.*has no certificate/, /127\.0\.0\.1.*not trusted/, /does not speak TLS/]) {
+      assert.match(told, pattern)
+    }
+  })
+})

@@ -1,0 +1,37 @@
+/**
+ * Makes Apache Kafka write a log file. The jars from Maven have a logging interface without a logger. So a logger is
+ * fetched, put first in the class path, and told to write to a file. This file also finds the complaints in the log.
+ */
+import { existsSync, mkdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { kafkaJars } from '../../support/apache-kafka.ts'
+import { succeed } from '../../support/processes.ts'
+
+const LOGGER = 'slf4j-simple'
+const FETCH_MS_MAX = 300_000
+
+/** The JVM options that make Kafka write its log to this file. */
+export async function loggerWords(path: string): Promise<string[]> {
+  const jars = await kafkaJars()
+  const api = join(jars, 'slf4j-api-1.7.36.jar')
+  return [
+    `-Xbootclasspath/a:${api}:${await loggerJar(join(dirname(jars), 'logger'))}`,
+    '-Dorg.slf4j.simpleLogger.defaultLogLevel=info',
+    `-Dorg.slf4j.simpleLogger.logFile=${path}`,
+  ]
+}
+
+/** Lines of level WARN and above about the log of a topic, or about the loading of logs. */
+export function complaints(log: string, topic: string): string[] {
+  const about = new RegExp(`${topic}|snapshot|index|segment|recover|LogManager|LogLoader|UnifiedLog`, 'i')
+  return log.split('\n').filter((line) => /^\[[^\]]*\] (WARN|ERROR) /.test(line) && about.test(line))
+}
+
+async function loggerJar(folder: string): Promise<string> {
+  const jar = join(folder, `${LOGGER}-1.7.36.jar`)
+  if (existsSync(jar)) return jar
+  mkdirSync(folder, { recursive: true })
+  const args = ['-q', '-B', 'dependency:copy', `-Dartifact=org.slf4j:${LOGGER}:1.7.36`, `-DoutputDirectory=${folder}`]
+  await succeed('mvn', args, { timeoutMs: FETCH_MS_MAX })
+  return jar
+}

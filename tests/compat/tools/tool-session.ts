@@ -1,0 +1,80 @@
+/**
+ * Runs Kafka's tools for one check: against the broker of the check, with the exit code that the check expects. Records
+ * each run for the transcript.
+ */
+import assert from 'node:assert/strict'
+import { runKafkaTool } from '../../support/apache-kafka.ts'
+import type { BrokerAddress } from '../../support/cluster.ts'
+import type { TempDirectory } from '../../support/temp-directory.ts'
+import type { Step } from '../../support/transcript.ts'
+import { KAFKA_TOOLS, type KafkaTool, toolWords } from './kafka-tools.ts'
+import { withoutLoggerNotice } from './tool-output.ts'
+
+/** A tool that has not ended by then hangs. This is a guard, not a measurement. */
+const TOOL_MS_MAX = 120_000
+/** The usual exit code of a tool whose request was refused. */
+const REFUSED = 1
+
+export interface ToolSessionOptions {
+  readonly address: BrokerAddress
+  /** The data directory of the broker. */
+  readonly dataDir: string
+  /** A directory for files that tools read and write. */
+  readonly directory: TempDirectory
+  readonly steps?: Step[]
+}
+
+export class ToolSession {
+  readonly address: BrokerAddress
+  readonly dataDir: string
+  readonly directory: TempDirectory
+  /** All runs, in the order in which they ended. */
+  readonly steps: Step[]
+
+  constructor({ address, dataDir, directory, steps = [] }: ToolSessionOptions) {
+    this.address = address
+    this.dataDir = dataDir
+    this.directory = directory
+    this.steps = steps
+  }
+
+  /** A session for the same check with another broker. */
+  at(address: BrokerAddress, dataDir: string): ToolSession {
+    const { directory, steps } = this
+    return new ToolSession({ address, dataDir, directory, steps })
+  }
+
+  /** Returns the standard output. The tool must end with exit code 0. */
+  async succeed(tool: KafkaTool, args: readonly string[], input?: string): Promise<string> {
+    const { code, stdout, stderr } = await this.#run(tool, args, input)
+    assert.equal(code, 0, `${tool} ${args.join(' ')} succeeds, it said:\n${stdout}${stderr}`)
+    return stdout
+  }
+
+  /** Returns the output on both streams. The tool must end with the exit code of a refused request. */
+  async refused(tool: KafkaTool, args: readonly string[], exitCode = REFUSED): Promise<string> {
+    const { code, stdout, stderr } = await this.#run(tool, args)
+    assert.equal(code, exitCode, `${tool} ${args.join(' ')} is refused, it said:\n${stdout}${stderr}`)
+    return stdout + stderr
+  }
+
+  /** Records a step that was done without a tool. */
+  note(command: string, output = ''): void {
+    this.steps.push({ command, code: 0, output })
+  }
+
+  async #run(tool: KafkaTool, args: readonly string[], input?: string) {
+    const { host, port } = this.address
+    const words = toolWords(tool, args, `${host}:${port}`)
+    const options = { timeoutMs: TOOL_MS_MAX, ...(input === undefined ? {} : { input }) }
+    const { code, stdout, stderr } = await runKafkaTool(KAFKA_TOOLS[tool], words, options)
+    const errors = withoutLoggerNotice(stderr)
+    this.steps.push({ command: this.#shown([tool, ...words].join(' ')), code, output: this.#shown(stdout + errors) })
+    return { code, stdout, stderr: errors }
+  }
+
+  /** Replaces the path of the temporary directory, which means nothing to readers. */
+  #shown(text: string): string {
+    return text.replaceAll(this.directory.path, '<dir>')
+  }
+}

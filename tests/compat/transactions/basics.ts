@@ -1,0 +1,43 @@
+/** Owns running one foreign client through its basic transactions, and reading what it says about them. */
+import assert from 'node:assert/strict'
+import { REPOSITORY, run } from '../../support/processes.ts'
+import type { Step } from '../../support/transcript.ts'
+import type { Command } from '../foreign/toolchains.ts'
+
+export const CONFLUENT = `${REPOSITORY}tests/compat/transactions/confluent_basics.py`
+
+interface Said {
+  readonly ok: boolean
+  readonly error: string
+  readonly version: string
+  readonly seconds: number
+}
+
+/** Brokers that have nothing yet. */
+export interface TrialPlace {
+  readonly bootstrap: string
+  /** Of topics. */
+  readonly replicas: number
+}
+
+export interface BasicsOptions extends TrialPlace {
+  /** The calls at which an older producer has to be fenced; the program's own when left out. */
+  readonly calls?: readonly string[]
+}
+
+/** Throws where the client did not get what it has to; answers with its version and its time. */
+export async function runBasics(command: Command, options: BasicsOptions, steps: Step[] = []): Promise<string> {
+  const [program, ...args] = command
+  const { bootstrap, replicas, calls = [] } = options
+  const words = [...args, bootstrap, 'basics', String(replicas), ...calls]
+  const { output, errors, exitCode } = await run(program, words)
+  steps.push({ command: `${command.join(' ')} BOOTSTRAP`, code: exitCode, output: output + errors })
+  const line = output
+    .toString()
+    .split('\n')
+    .findLast((text) => text.startsWith('{'))
+  assert(line !== undefined, `The program prints a result, it said:\n${output}${errors}`)
+  const said = JSON.parse(line) as Said
+  assert(said.ok, `${said.error}\n${errors}`)
+  return `${said.version}, ${said.seconds} s`
+}

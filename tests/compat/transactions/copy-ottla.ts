@@ -1,0 +1,52 @@
+/**
+ * Copies a topic into another in transactions, until it is killed. Arguments: bootstrap, source, target, name of the group and
+ * of the producer. Prints a line for each thing that went wrong. Ends where its producer cannot be used any more.
+ */
+import { endProcess } from '@ottla/base/process'
+import { openClient } from '@ottla/client'
+import { GroupConsumer } from '@ottla/client/consumer'
+import { ProducerFencedError } from '@ottla/client/errors'
+import { Producer } from '@ottla/client/producer'
+
+const [bootstrap = '', source = '', target = '', name = ''] = process.argv.slice(2)
+const BATCH_BYTES_MAX = 500
+/** Shorter than an outage of random-kills.ts. */
+const DELIVERY_MS = 5_000
+
+await using client = await openClient({ bootstrap, backoff: { firstMs: 20, maxMs: 200 } })
+await using producer = new Producer(client, {
+  transactionalId: name,
+  transactionTimeoutMs: 20_000,
+  deliveryTimeoutMs: DELIVERY_MS,
+})
+await using consumer = await GroupConsumer.join(client, {
+  ...{ group: name, topics: [source], from: 'beginning', autoCommit: false, isolation: 'read_committed' },
+  ...{ groupInstanceId: name, protocol: 'classic', sessionTimeoutMs: 6_000, heartbeatIntervalMs: 500 },
+  partitionBytesMax: BATCH_BYTES_MAX,
+  fetchWaitMs: 50,
+})
+process.stdout.write('ready\n')
+let aborted: unknown = null
+for (;;) {
+  try {
+    await consumer.forEachBatch(async (batch) => {
+      try {
+        await producer.transaction(async (tx) => {
+          const records = Array.from(batch.records(), ({ partition, value }) => ({ partition, value }))
+          void tx.sendBatch(target, records)
+          await tx.sendOffsets(consumer)
+        })
+      } catch (error) {
+        aborted = error
+        throw error
+      }
+    })
+  } catch (error) {
+    // The consumer reads the batch again after an aborted transaction, but does not outlive errors of its own.
+    const canGoOn = error === aborted && !(error instanceof ProducerFencedError)
+    process.stdout.write(`${canGoOn ? 'aborted' : 'ended'}: ${error}\n`)
+    if (canGoOn) continue
+    endProcess(1)
+    break
+  }
+}

@@ -1,0 +1,38 @@
+/** A few rounds of kills.ts, which runs more of them, with more clients. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { needs } from '../../support/debian.ts'
+import { COPIERS } from './copiers.ts'
+import { copyUnderKills, isInTransaction } from './killed-copying.ts'
+import { VICTIMS } from './random-kills.ts'
+
+const ROUNDS = 3
+/** An outage takes too long for a test. */
+const only = VICTIMS.filter((victim) => victim !== 'outage')
+/** With this seed the application, a leader and both coordinators are killed. */
+const SEED = 299
+
+const options = { ...(await needs('etcd-server')), timeout: 120_000 }
+const { skip: noPython } = await needs('python3-confluent-kafka')
+const clients = noPython === undefined ? ['ottla', 'debian-librdkafka'] : ['ottla']
+
+test(
+  `what ${clients.join(' and then ')} copy in transactions equals the input although they, leaders and coordinators are killed`,
+  options,
+  async (t) => {
+    // A process that runs when the test fails is ended with this one.
+    process.setMaxListeners(0)
+    const programs = clients.map((wanted) => COPIERS.find(({ name }) => name === wanted)!)
+    const result = await copyUnderKills(programs, {
+      rounds: ROUNDS,
+      seed: SEED,
+      only,
+      tell: (line) => t.diagnostic(line),
+    })
+    const aborted = result.transactions.filter(({ isCommitted }) => !isCommitted).length
+    t.diagnostic(`${result.transactions.length} transactions, ${aborted} of them aborted`)
+    const hits = result.kills.filter((kill) => isInTransaction(kill, result)).length
+    t.diagnostic(`${hits} of ${result.kills.length} kills hit an open transaction`)
+    assert(aborted < result.transactions.length, 'Some transactions are committed')
+  },
+)

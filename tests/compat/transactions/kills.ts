@@ -1,0 +1,56 @@
+/**
+ * Copies records in transactions while processes are killed: `npm run interop -- transactions-kills [--rounds N | --minutes N]
+ * [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]`. killed-copying.ts says what a round is. With `--together` the second
+ * client copies what the first one has copied, and so on; otherwise they take turns. Exit code 1 if a round is wrong.
+ */
+import { parseArgs } from 'node:util'
+import { chosenParts } from '../../support/run-parts.ts'
+import { COPIERS, type CopierProgram } from './copiers.ts'
+import { copyUnderKills, isInTransaction, type KilledCopying } from './killed-copying.ts'
+import { VICTIMS } from './random-kills.ts'
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rounds: { type: 'string', default: '20' },
+    minutes: { type: 'string' },
+    together: { type: 'boolean' },
+    seed: { type: 'string', default: '1' },
+    verbose: { type: 'boolean' },
+    kill: { type: 'string', multiple: true, default: [] },
+  },
+})
+
+// Each process of a cluster is ended with this one.
+process.setMaxListeners(0)
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
+const programs = chosenParts(COPIERS, positionals)
+for (const group of values.together === true ? [programs] : programs.map((program) => [program])) await run(group)
+
+async function run(group: readonly CopierProgram[]): Promise<void> {
+  const [rounds, seed] = [Number(values.rounds), Number(values.seed)]
+  const minutes = values.minutes === undefined ? {} : { minutes: Number(values.minutes) }
+  const names = group.map(({ name }) => name).join(', ')
+  const tell = values.verbose === true ? (line: string) => void process.stdout.write(`${line}\n`) : () => {}
+  const startMs = performance.now()
+  try {
+    const result = await copyUnderKills(group, { rounds, ...minutes, seed, only: values.kill, tell })
+    const seconds = ((performance.now() - startMs) / 1000).toFixed()
+    for (const event of result.events) tell(event)
+    process.stdout.write(`passed   ${names}: ${result.records} records with seed ${seed} in ${seconds} s\n`)
+    process.stdout.write(`         ${summary(result)}\n`)
+  } catch (error) {
+    process.stdout.write(`failed   ${names}: ${(error as Error).message}\n`)
+    process.exitCode = 1
+  }
+}
+
+function summary(result: KilledCopying): string {
+  const { transactions, processes } = result
+  const killed = VICTIMS.map((victim) => {
+    const kills = result.kills.filter((kill) => kill.victim === victim)
+    return `${victim} ${kills.length} (${kills.filter((kill) => isInTransaction(kill, result)).length} in a transaction)`
+  })
+  const aborted = transactions.filter(({ isCommitted }) => !isCommitted).length
+  return `${killed.join(', ')}; ${transactions.length} transactions, ${aborted} aborted; ${processes} processes`
+}

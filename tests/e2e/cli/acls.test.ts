@@ -1,0 +1,77 @@
+/** `ottla acl …`, on a broker in this process. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { ottlaAt } from '../../support/ottla-command.ts'
+
+const settings = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': 'User:ANONYMOUS',
+}
+const broker = await Broker.start({ storage: 'memory', port: 0, settings })
+const ottla = ottlaAt(broker.bootstrap)
+after(() => broker[Symbol.asyncDispose]())
+
+test('entries are added, found by the names that they apply to, and removed', async () => {
+  const reading = ['--topic', 'orders', '--group', 'g', '--allow', 'read']
+  const added = await ottla(['acl', 'add', 'User:alice', ...reading])
+  assert.match(added, /User:alice +allow +read +topic +orders +\*\n.*group +g/)
+  await ottla(['acl', 'add', 'User:bob', '--topic', 'ord', '--prefix', '--deny', 'all', '--host', '10.0.0.0/8'])
+  const found = JSON.parse(await ottla(['acl', 'list', '--topic', 'orders', '--json'])) as {
+    principal: string
+    host: string
+  }[]
+  assert.deepEqual(found.map(({ principal, host }) => [principal, host]).toSorted(), [
+    ['User:alice', '*'],
+    ['User:bob', '10.0.0.0/8'],
+  ])
+  const removal = ['acl', 'remove', 'User:alice', '--topic', 'orders']
+  assert.match(await ottla([...removal, '--dry-run']), /alice +allow +read +topic +orders[\s\S]*Nothing was deleted/)
+  const removed = await ottla(removal)
+  assert.match(removed, /alice +allow +read +topic +orders/)
+  assert.match(await ottla(['acl', 'remove', 'User:alice']), /group +g/)
+  const left = await ottla(['acl', 'list'])
+  assert.match(left, /User:bob +deny +all +topic +ord… +10\.0\.0\.0\/8/)
+  assert.doesNotMatch(left, /alice/)
+})
+
+test('what would have no effect is refused, with what would', async () => {
+  const refused = (...args: string[]) => ottla(['acl', 'add', ...args], { code: 2 })
+  assert.match(await refused('alice', '--topic', 't', '--allow', 'read'), /give User:alice/)
+  assert.match(await refused('User:a', '--allow', 'read'), /--topic, --group/)
+  assert.match(await refused('User:a', '--topic', 't'), /--allow or --deny/)
+  assert.match(
+    await refused('User:a', '--group', 'g', '--allow', 'write'),
+    /operation on a group: give one of all, read/,
+  )
+  assert.match(await refused('User:a', '--topic', 't', '--allow', 'eat'), /not a known operation/)
+})
+
+test('an entry that can apply to nothing is refused with the form that is meant, but can be removed', async () => {
+  const add = async (code: number, ...args: string[]) => await ottla(['acl', 'add', 'User:a', ...args], { code })
+  assert.match(await add(2, '--deny', 'write', '-t', 'pay*'), /names that begin with pay: --topic pay --prefix/)
+  assert.match(await add(2, '--deny', 'write', '-t', 'pay*', '--prefix'), /--topic pay --prefix/)
+  assert.match(await add(2, '--allow', 'read', '-t', 'orders.*'), /--topic orders\. --prefix/)
+  assert.match(await add(2, '--allow', 'read', '-t', '.*'), /for all names: --topic '\*'/)
+  assert.match(await add(2, '--allow', 'read', '-t', '*', '--prefix'), /without --prefix/)
+  assert.match(await add(2, '--allow', 'read', '-t', 'a,b'), /repeat --topic/)
+  assert.match(await add(2, '--allow', 'read', '-t', 'zoë'), /no topic can have/)
+  assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /no address/)
+  assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /give User:test/)
+  // A group may have any name.
+  assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Perhaps you mean.*--group bill --prefix/)
+  assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
+  assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No entry matches: nothing was removed/)
+})
+
+test('reset-offsets that may set only some of the offsets says which ones it has set', async () => {
+  const { 'authorizer.class.name': authorizer } = settings
+  const open = { 'authorizer.class.name': authorizer, 'allow.everyone.if.no.acl.found': 'true' }
+  await using other = await Broker.start({ storage: 'memory', port: 0, settings: open })
+  const command = ottlaAt(other.bootstrap)
+  await command(['topic', 'create', 'free', 'closed', '--partitions', '1'])
+  await command(['acl', 'add', 'User:ANONYMOUS', '--allow', 'describe', '--topic', 'closed'])
+  const reset = ['group', 'reset-offsets', 'g', '--topic', 'free', '--topic', 'closed', '--to', 'earliest', '--execute']
+  const told = await command(reset, { code: 6 })
+  assert.match(told, /\nTOPIC.*\nfree .*\nOnly these offsets are set\.\nottla: Cannot set the offset of "closed-0"/)
+})

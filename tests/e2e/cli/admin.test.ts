@@ -1,0 +1,263 @@
+/** The commands for operators, on two brokers in this process. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { openClient } from '@ottla/client'
+import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { ottlaAt } from '../../support/ottla-command.ts'
+
+const RECORDS = 10
+const OLD_MS = Date.parse('2026-01-01T00:00:00Z')
+// The records of these tests are old. On a slow machine retention would delete them during the tests.
+const settings = { 'log.retention.ms': '-1' }
+const cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0, settings })
+const { bootstrap } = cluster
+const client = await openClient({ bootstrap })
+const ottla = ottlaAt(bootstrap)
+after(async () => {
+  await client[Symbol.asyncDispose]()
+  await cluster[Symbol.asyncDispose]()
+})
+
+async function topicWithRecords(name: string): Promise<void> {
+  await createTopics(client, [{ name, assignments: [[1], [1]] }])
+  await using producer = new Producer(client)
+  const records = Array.from({ length: RECORDS }, (_, at) => ({ partition: 0, value: 'x', timestampMs: OLD_MS + at }))
+  await producer.sendBatch(name, records)
+}
+
+test('settings of one broker and of all brokers are shown, changed and reset', async () => {
+  await ottla(['broker', 'alter', '--set', 'log.retention.ms=1000'])
+  assert.match(await ottla(['broker', 'describe']), /log\.retention\.ms +1000 +dynamic-default-broker/)
+  await ottla(['broker', 'alter', '2', '--set', 'log.retention.ms=2000'])
+  assert.match(await ottla(['broker', 'describe', '2']), /log\.retention\.ms +2000 +dynamic-broker/)
+  await ottla(['broker', 'alter', '2', '--unset', 'log.retention.ms'])
+  assert.match(await ottla(['broker', 'describe', '2']), /log\.retention\.ms +1000 +dynamic-default-broker/)
+  assert.match(
+    await ottla(['broker', 'alter', '--set', 'num.replica.fetchers=2', '--set', 'log.retention.ms=1000']),
+    /^Altered all brokers: .*\nThe setting num\.replica\.fetchers has no effect: one connection to .*\n$/,
+  )
+  assert.match(await ottla(['broker', 'alter', '2'], { code: 2 }), /--set NAME=VALUE/)
+  assert.match(await ottla(['broker', 'alter', '--set', 'no.such=1'], { code: 1 }), /of all brokers: .*no\.such/)
+  for (const command of [
+    ['describe', '7'],
+    ['alter', '7', '--set', 'log.retention.ms=1'],
+    ['disks', '1', '7'],
+  ]) {
+    const told = await ottla(['broker', ...command], { code: 4 })
+    assert.equal(told, 'ottla: Broker 7 is not in the cluster: ottla cluster lists the brokers\n')
+  }
+})
+
+test('a failure that several parts of a request share is told once, with what to do', async () => {
+  const told = await ottla(['acl', 'add', 'User:a', '--allow', 'read', '--topic', 't', '--group', 'g'], { code: 1 })
+  assert.match(told, /^ottla: Cannot add an ACL for User:a: .*\(SECURITY_DISABLED\)\n.*authorizer\.class\.name.*\n$/)
+  const missing = await ottla(['topic', 'describe', 'no1', 'no2'], { code: 4 })
+  assert.match(missing, /"no1"[\s\S]*"no2"/)
+})
+
+test('what exists is shown before the error about what does not', async () => {
+  await topicWithRecords('known')
+  await alterGroupOffsets(client, 'known', { offsets: [{ topic: 'known', partition: 0, offset: 1 }] })
+  assert.match(
+    await ottla(['topic', 'describe', 'typo', 'known'], { code: 4 }),
+    /^topic: +known\n[\s\S]*ottla: .*"typo"/,
+  )
+  assert.match(
+    await ottla(['group', 'describe', 'typo', 'known'], { code: 4 }),
+    /^group: +known\n[\s\S]*ottla: .*"typo"/,
+  )
+})
+
+test('disks shows the replicas of each broker, and a running broker cannot be unregistered', async () => {
+  const rows = JSON.parse(await ottla(['broker', 'disks', '--json']))
+  assert.deepEqual(
+    rows.map(({ broker }: { broker: number }) => broker),
+    [1, 2],
+  )
+  await ottla(['broker', 'unregister', '1'], { code: 1 })
+})
+
+test('offsets are found by position and time, and records before an offset are deleted', async () => {
+  await topicWithRecords('old')
+  assert.match(await ottla(['topic', 'offsets', 'old']), /old +0 +10/)
+  assert.match(
+    await ottla(['topic', 'offsets', 'old', '--at', `@${OLD_MS + 4}`]),
+    /old +0 +4 +2026-01-01T00:00:00.004Z/,
+  )
+  const deletion = ['topic', 'delete-records', 'old', '--before']
+  assert.match(await ottla([...deletion, `@${OLD_MS + 4}`]), /^PARTITION +BEGINS AT .*\n +0 +4 +0 +10\n +1 +0 +0 +0\n$/)
+  assert.match(await ottla([...deletion, '6', '--partitions', '0', '--dry-run']), /0 +6 +4 +10\nNothing was deleted/)
+  assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +4/)
+  assert.match(await ottla([...deletion, '6', '--partitions', '0']), /0 +6 +4 +10\n$/)
+  assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +6/)
+  assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /give end/)
+})
+
+test('delete-records deletes nothing if its position cannot be meant', async () => {
+  await topicWithRecords('ledger')
+  const refused = async (code: number, ...args: string[]) =>
+    await ottla(['topic', 'delete-records', 'ledger', '--before', ...args], { code })
+  assert.match(
+    await refused(2, '2262-01-01'),
+    /2262-01-01T.* is in the future, so no record would be left.*--before end/,
+  )
+  assert.match(await refused(1, '4'), /Nothing was deleted, .*: partition 1 ends at 0/)
+  assert.match(await refused(4, '4', '--partitions', '0,7'), /no partition 7: it has 2/)
+  assert.match(await ottla(['topic', 'offsets', 'ledger', '--at', 'beginning']), /ledger +0 +0/)
+  assert.match(await ottla(['topic', 'delete-records', 'ledger', '--before', 'end']), / 0 +10 +0 +10\n/)
+})
+
+test('a reassignment file is shown, then executed; partitions with problems are listed', async () => {
+  await topicWithRecords('moved')
+  const partitions = [{ topic: 'moved', partition: 0, replicas: [2], log_dirs: ['any'] }]
+  const file = `\uFEFF${JSON.stringify({ version: 1, partitions }, null, 2).replaceAll('\n', '\r\n')}`
+  assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file }), /moved +0 +1 +2[\s\S]*Nothing was changed/)
+  assert.match(await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file }), /1 reassignments have started/)
+  while (JSON.parse(await ottla(['cluster', 'moves', '--json'])).length > 0);
+  assert.match(await ottla(['topic', 'describe', 'moved']), /0 +2 +2 +2/)
+  const again = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file })
+  assert.match(again, /0 reassignments have started.*\n1 partition had these replicas already\.\n$/)
+  assert.match(await ottla(['cluster', 'elect-leaders', '--topic', 'moved:0']), /^0 partitions/)
+  assert.equal(await ottla(['topic', 'list', '--under-replicated']), 'TOPIC  PARTITION  LEADER  REPLICAS  ISR\n')
+  assert.doesNotMatch(await ottla(['topic', 'list', '--match', 'mov.*']), /old/)
+  for (const wrong of ['{', '[]', '{"partitions": []}', '{"partitions": [{"topic": "t", "partition": 0}]}'])
+    assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file: wrong, code: 2 }), /Cannot read plan\.json/)
+})
+
+test('a plan with an unknown broker, partition or topic starts nothing, and is refused before it is executed', async () => {
+  await createTopics(client, [{ name: 'planned', assignments: [[1], [1]] }])
+  const possible = { topic: 'planned', partition: 0, replicas: [2] }
+  const cases: [wrong: { topic: string; partition: number; replicas: number[] }, code: number, says: RegExp][] = [
+    [{ topic: 'planned', partition: 1, replicas: [1, 9] }, 4, /Broker 9 is not in the cluster/],
+    [{ topic: 'planned', partition: 7, replicas: [1] }, 4, /Topic "planned" has no partition 7/],
+    [{ topic: 'planed', partition: 0, replicas: [1] }, 4, /"planed"/],
+    [{ topic: 'planned', partition: 1, replicas: [2, 2] }, 2, /broker 2 twice/],
+  ]
+  for (const [wrong, code, says] of cases) {
+    const file = JSON.stringify({ partitions: [possible, wrong] })
+    for (const more of [[], ['--execute']])
+      assert.match(await ottla(['cluster', 'reassign', 'plan.json', ...more], { file, code }), says)
+  }
+  assert.match(await ottla(['topic', 'describe', 'planned']), /0 +1 +1 +1 .*\n +1 +1 +1 +1 /)
+})
+
+test('a throttled plan may change the replication factor, and leaves no throttle behind', async () => {
+  await topicWithRecords('gentle')
+  const file = JSON.stringify({ partitions: [{ topic: 'gentle', partition: 0, replicas: [2, 1] }] })
+  const args = ['cluster', 'reassign', 'plan.json', '--throttle', '1MB']
+  assert.match(await ottla(args, { file, code: 2 }), /--throttle needs --execute/)
+  assert.match(await ottla([...args, '--execute'], { file, isHasty: true }), /1 move done, and the throttle is removed/)
+  assert.match(await ottla(['topic', 'describe', 'gentle']), /configs: -\n[\s\S]*0 +\d +2,1 /)
+  assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
+})
+
+test('moves --cancel removes the throttle that an interrupted command has left', async () => {
+  await topicWithRecords('slow')
+  await ottla(['topic', 'alter', 'slow', '--set', 'leader.replication.throttled.replicas=0:1'])
+  await ottla(['broker', 'alter', '1', '--set', 'leader.replication.throttled.rate=1000'])
+  assert.match(await ottla(['cluster', 'moves', '--cancel']), /The throttle of reassignments is removed\.\n$/)
+  assert.match(await ottla(['topic', 'describe', 'slow']), /configs: -\n/)
+  assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
+})
+
+test('committed offsets are exported in the form that reset-offsets reads, and deleted', async () => {
+  await topicWithRecords('read')
+  await alterGroupOffsets(client, 'g', { offsets: [{ topic: 'read', partition: 0, offset: 7 }] })
+  const file = await ottla(['group', 'export-offsets', 'g'])
+  assert.equal(file, 'read,0,7\n')
+  assert.match(
+    await ottla(['group', 'reset-offsets', 'copy', '--from-file', 'o.csv', '--execute'], { file }),
+    /read +0/,
+  )
+  assert.equal(await ottla(['group', 'export-offsets', 'copy']), file)
+  assert.match(await ottla(['group', 'describe', 'g']), /read +0 +7 +10 +3/)
+  await ottla(['topic', 'delete-records', 'read', '--before', 'end'])
+  assert.match(await ottla(['group', 'describe', 'g']), /read +0 +7 +10 +0/, 'nothing is left to be read')
+  await ottla(['group', 'delete-offsets', 'g', '--topic', 'read:0'])
+  await ottla(['group', 'delete-offsets', 'g', '--topic', 'read'], { code: 4 })
+})
+
+test('features are shown with their supported levels, and a higher level is refused', async () => {
+  const rows: { name: string; level: number; levelMax: number }[] = JSON.parse(
+    await ottla(['cluster', 'features', '--json']),
+  )
+  const { name, levelMax } = rows[0]!
+  assert.ok(rows.every(({ level }) => level > 0))
+  await ottla(['cluster', 'features', '--set', `${name}=${levelMax + 1}`], { code: 1 })
+  assert.match(await ottla(['cluster', 'features', '--downgrade'], { code: 2 }), /needs --set/)
+})
+
+test('what was probably mistyped is told, although the command can carry it out', async () => {
+  await topicWithRecords('typed')
+  assert.match(await ottla(['produce', 'tpyed'], { file: 'x\n' }), /^Topic "tpyed" does not exist\. The first record/)
+  assert.equal(await ottla(['produce', 'tpyed'], { file: 'x\n' }), '')
+  assert.match(await ottla(['produce', 'typed', '-p', '7'], { file: 'x\n', code: 4 }), /no partition 7: it has 2/)
+  assert.match(await ottla(['consume', 'typed', '--from', '2262-01-01']), /^2262-01-01T.* is in the future/)
+  assert.match(await ottla(['consume', 'typed', '--from', '1797890000'], { code: 1 }), /ends at 10\. For a time/)
+  assert.match(await ottla(['consume', 'typed', '--from', '7', '--until', '3'], { code: 2 }), /comes after offset 3/)
+  await alterGroupOffsets(client, 'far', { offsets: [{ topic: 'typed', partition: 0, offset: 50 }] })
+  assert.match(await ottla(['group', 'describe', 'far']), /Records were lost, .*: typed:0\n$/)
+  const provided = ['topic', 'create', 'typed', '--if-not-exists', '-p']
+  assert.equal(await ottla([...provided, '2']), '')
+  assert.match(await ottla([...provided, '20']), /^Topic typed stays as it is, with 2 partitions/)
+  const reset = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to', '2262-01-01']
+  assert.match(await ottla(reset), /^2262-01-01 is in the future: the group skips every record/)
+  const resetTo = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to']
+  assert.match(await ottla(resetTo.with(2, 'fra').concat('5')), /^Group "fra" does not exist\. .*\nTOPIC/)
+  assert.match(await ottla([...resetTo, '1797890000']), /^The group skips all .*: typed:0 at 10\nFor a time, .*\nTOPIC/)
+  assert.match(await ottla([...resetTo, '10']), /^TOPIC/)
+  await ottla(['topic', 'alter', 'typed', '--set', 'min.insync.replicas=2'])
+  assert.match(await ottla(['topic', 'list', '--under-min-isr']), /^TOPIC.*\ntyped +0 +1 +1 +1\ntyped +1 +1 +1 +1\n$/)
+})
+
+test('with --dry-run deletions show what would go, and delete nothing', async () => {
+  await topicWithRecords('kept')
+  await alterGroupOffsets(client, 'kept', { offsets: [{ topic: 'kept', partition: 0, offset: 7 }] })
+  const deletions: [args: string[], shown: RegExp][] = [
+    [['topic', 'delete', 'kept'], /^topic: +kept\n[\s\S]* 0 +1 +1 +1 +0 +10\n/],
+    [['group', 'delete-offsets', 'kept', '--topic', 'kept'], /^TOPIC.*\nkept +0 +7\n/],
+    [['group', 'delete', 'kept'], /^group: +kept\n[\s\S]*kept +0 +7 +10 +3/],
+  ]
+  for (const [args, shown] of deletions) {
+    const text = await ottla([...args, '--dry-run'])
+    assert.match(text, shown)
+    assert.match(text, /\nNothing was deleted, because of --dry-run\.\n$/)
+  }
+  assert.match(await ottla(['group', 'describe', 'kept']), /kept +0 +7 +10 +3/)
+})
+
+test('a change whose answer was lost is done once, and said to be done', async () => {
+  const lost = async (...args: string[]): Promise<string> => await ottla(args, { losesAnswer: true, file: 'secret' })
+  assert.match(await lost('topic', 'create', 'unheard', '-p', '2'), /^Created topic unheard with 2 partitions, /)
+  // Every broker has known this topic for long.
+  await ottla(['topic', 'create', 'earlier'])
+  assert.match(await ottla(['topic', 'create', 'earlier'], { code: 5, losesAnswer: true }), /TOPIC_ALREADY_EXISTS/)
+  assert.equal(await lost('topic', 'add-partitions', 'unheard', '-t', '3'), 'Topic unheard has 3 partitions now\n')
+  assert.match(await lost('topic', 'alter', 'unheard', '--set', 'retention.ms=5'), /^Altered topic unheard/)
+  await ottla(['produce', 'unheard', '-p', '0'], { file: 'a\nb\n' })
+  assert.match(await lost('topic', 'delete-records', 'unheard', '--before', 'end'), / 0 +2 +0 +2\n/)
+  assert.match(await lost('user', 'set', 'unheard'), /can log in/)
+  assert.match(await lost('user', 'remove', 'unheard'), /cannot log in/)
+  const file = JSON.stringify({ partitions: [{ topic: 'unheard', partition: 0, replicas: [1, 2] }] })
+  const started = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file, losesAnswer: true })
+  assert.match(started, /1 reassignments have started/)
+  const deleted = await ottla(['topic', 'delete', 'unheard', 'typo'], { code: 4, losesAnswer: true })
+  assert.match(deleted, /^Deleted topic unheard\nottla: Cannot delete topic "typo": it does not exist/)
+})
+
+test('while a broker is missing, commands show what they can, and say what waits for it', async () => {
+  await createTopics(client, [{ name: 'parted', assignments: [[1], [2]] }])
+  await cluster.brokers[1]![Symbol.asyncDispose]()
+  const told = await ottla(['topic', 'offsets', 'parted'], { code: 1, isHasty: true })
+  assert.match(told, /^TOPIC.*\nparted +0 +0 +-\nottla: .*parted-1/)
+  assert.match(await ottla(['cluster']), /not running: 2\n/)
+  const file = JSON.stringify({
+    partitions: [0, 1].map((partition) => ({ topic: 'parted', partition, replicas: [1] })),
+  })
+  const started = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file })
+  assert.match(started, /^These partitions have no leader, and their moves wait for one: parted-1\.\n.*\nTOPIC/)
+  const deletion = ['topic', 'delete-records', 'parted', '--before', 'end']
+  assert.match(await ottla(deletion, { code: 1, isHasty: true }), /^PARTITION.*\n +0 +0 +0 +0\nottla: .*parted-1/)
+})

@@ -1,0 +1,127 @@
+/** `ottla bucket` with a directory as the object store: its output, its exit codes, and what it rejects. */
+import assert from 'node:assert/strict'
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { test } from 'node:test'
+import { openClient } from '@ottla/client'
+import { createTopics, deleteTopics, listOffsets } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { ottlaAt } from '../../support/ottla-command.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+function startOn(objects: string, dataDir: string, more: readonly string[] = []): Promise<BrokerProcess> {
+  mkdirSync(objects)
+  const settings = [
+    'remote.log.storage.system.enable=true',
+    `object.store=file://${objects}`,
+    'remote.log.manager.task.interval.ms=100',
+    ...more,
+  ]
+  return BrokerProcess.start({ dataDir, args: settings.flatMap((setting) => ['--set', setting]) })
+}
+
+/** Leaves the topic `orders` with an object for each of the offsets 0 to 3. */
+async function fill(directory: TempDirectory): Promise<void> {
+  await using broker = await startOn(directory.of('old'), directory.of('old-data'))
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  await createTopics(client, [
+    { name: 'orders', configs: { 'remote.storage.enable': 'true', 'segment.bytes': '1048576' } },
+  ])
+  await using producer = new Producer(client)
+  for (let at = 0; at < 5; at++) await producer.send('orders', { value: `${at}`.padEnd(600_000) })
+  await waitUntil('the uploads', async () => {
+    const [manifest, descriptor] = ['*/manifest.ndjson', 'topic.json'].map(
+      (name) => globSync(directory.of(`old/*/*/${name}`))[0],
+    )
+    const isDone =
+      descriptor !== undefined && manifest !== undefined && readFileSync(manifest, 'utf8').includes('"segments":4')
+    return isDone ? { found: true } : { missing: 'segments' }
+  })
+}
+
+test('a damaged object store without names is verified, rebuilt, and attached from another store', async () => {
+  using directory = new TempDirectory('bucket')
+  await fill(directory)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'))
+  const [ottla, offline] = [ottlaAt(broker.bootstrap), ottlaAt(null)]
+  const [old, store] = [`file://${directory.of('old')}`, `file://${directory.of('new')}`]
+  const attach = ['bucket', 'attach', store, '--from', old]
+  const files = (pattern: string): string[] => globSync(directory.of(`old/*/*/${pattern}`)).sort()
+  const [{ name, topicId, clusterId }] = JSON.parse(await offline(['bucket', 'list', old, '--json']))
+  assert.equal(name, 'orders')
+  await offline(['bucket', 'verify', 'old'], { code: 2 })
+  await offline(['bucket', 'verify', store], { code: 4 })
+  await offline(['bucket', 'verify', old, '--topic', 'other'], { code: 4 })
+
+  await ottla(['topic', 'create', 'orders'])
+  assert.match(await ottla(attach, { code: 5 }), /already has another topic "orders"/)
+  assert.match(await ottla([...attach, '--topic', 'orders', '--as', 'copy', '--dry-run']), /^copy: would be attached/)
+  assert.deepEqual(globSync(directory.of('new/*/*/attach.json')), [])
+
+  for (const path of [...files('0/manifest.ndjson'), ...files('topic.json')]) rmSync(path)
+  assert.match(await offline(['bucket', 'verify', old], { code: 1 }), /offsets 0 to 3: the manifest is missing/)
+  const [quarantined] = JSON.parse(await offline(['bucket', 'quarantine', old, '--json']))
+  assert.deepEqual([quarantined.startOffset, quarantined.endOffset], [0, 1])
+  assert.match(await offline(['bucket', 'rebuild', old]), /^Rebuilt .*-0: 4 segments, offsets 0 to 3\n$/)
+  assert.match(await offline(['bucket', 'verify', old, '--deep']), /4 segments, .*: 0 problems/)
+
+  rmSync(files('0/*.segment')[1]!)
+  assert.match(
+    await offline(['bucket', 'verify', old], { code: 1 }),
+    /^missing: .*offsets 1 to 1: .*\n.*\n.*--skip-lost/,
+  )
+  await offline(['bucket', 'rebuild', old], { code: 1 })
+  assert.match(await ottla(attach, { code: 1 }), /no names for these topics/)
+  await ottla([...attach, '--topic', topicId, '--as', 'copy'], { code: 2 })
+  const named = [...attach, '--cluster', clusterId, '--topic', topicId, '--as', 'copy', '--partitions', '1']
+  assert.match(await ottla(named, { code: 1 }), /no object has offsets 1 to 1/)
+  assert.match(await ottla([...named, '--skip-lost']), /offsets 0 to 3, .*; lost: offsets 1 to 1/)
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  const read = async (topic: string) => (await readValues(client, topic)).map((value) => value.trimEnd())
+  assert.deepEqual(await read('copy'), ['0', '2', '3'])
+  assert.match(await ottla(named), /^copy: already attached, 1 partition\n {2}partition 0: offsets 0 to 3/)
+
+  const key = globSync('*/*/0/*.segment', { cwd: directory.of('new') }).sort()[2]!
+  await ottla(['bucket', 'restore', store, `${key}x`, '--as', 'one'], { code: 4 })
+  await ottla(['bucket', 'restore', store, key, '--as', 'one'])
+  assert.deepEqual(await read('one'), ['2'])
+
+  // A topic that exists is not attached yet if its leader cannot find its records.
+  for (const path of globSync(directory.of('new/*/*/0/manifest.ndjson'))) writeFileSync(path, '{')
+  assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
+})
+
+test('a repeated attach deletes the placeholder of an empty partition, and does not reuse the id of a deleted topic', async () => {
+  using directory = new TempDirectory('bucket')
+  const folder = directory.of(`old/lost/${'A'.repeat(22)}/0`)
+  mkdirSync(folder, { recursive: true })
+  const manifest = { version: 1, write: 'w', leaderEpoch: 0, startOffset: 4, segments: 0 }
+  writeFileSync(`${folder}/manifest.ndjson`, `${JSON.stringify(manifest)}\n`)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'), [
+    'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found=true',
+  ])
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  const ottla = ottlaAt(broker.bootstrap)
+  const stores = [`file://${directory.of('new')}`, '--from', `file://${directory.of('old')}`]
+  const attach = ['bucket', 'attach', ...stores, '--topic', 'A'.repeat(22), '--as', 'empty', '--partitions', '1']
+  await ottla(['acl', 'add', 'User:ANONYMOUS', '--topic', 'empty', '--allow', 'create,describe'])
+  assert.match(await ottla(attach, { code: 6 }), /Cannot delete records of "empty-0"/)
+  await ottla(['acl', 'remove', 'User:ANONYMOUS'])
+  assert.match(await ottla(attach), /already attached.*\n.*no records, next offset 4/)
+  const [start] = await listOffsets(client, [{ topic: 'empty', partition: 0, at: 'beginning' }])
+  assert.equal(start!.offset, 4)
+
+  // As if the topic was deleted before the controller wrote its descriptor, and the sweep had not run yet.
+  const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]
+  const content = readFileSync(origin)
+  await deleteTopics(client, ['empty'])
+  await waitUntil('the sweep', async () => (existsSync(dirname(origin)) ? { missing: 'deletion' } : { found: true }))
+  mkdirSync(dirname(origin), { recursive: true })
+  writeFileSync(origin, content)
+  await ottla(attach)
+  assert.equal(existsSync(`${dirname(origin)}/0`), false)
+})

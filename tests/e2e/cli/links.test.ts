@@ -1,0 +1,112 @@
+/** `ottla link` moves topics and a group from one cluster to another. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { openClient } from '@ottla/client'
+import { describeConfigs } from '@ottla/client/admin'
+import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { type OttlaCommand, ottlaAt } from '../../support/ottla-command.ts'
+
+let [source, own]: (Broker | null)[] = [null, null]
+let there: OttlaCommand
+let here: OttlaCommand
+
+before(async () => {
+  source = await Broker.start({ storage: 'memory', port: 0 })
+  own = await Broker.start({ storage: 'memory', port: 0 })
+  there = ottlaAt(source.bootstrap)
+  here = ottlaAt(own.bootstrap)
+})
+
+after(async () => {
+  await own?.[Symbol.asyncDispose]()
+  await source?.[Symbol.asyncDispose]()
+})
+
+test('a link copies topics until they are promoted, and then they take records', async () => {
+  await there(['topic', 'create', 'orders', 'others', '--partitions', '2'])
+  await there(['produce', 'orders', '--quiet'], { file: 'a\nb\nc\n' })
+  const created = await here(['link', 'create', 'old', '--from', source!.bootstrap, '--topics', 'ord*'])
+  assert.match(created, /^Created link old, which copies 1 topic:/)
+  assert.match(await here(['link', 'list']), /^old +\S+ +ord\* +\*$/m)
+  const isCopied = async () => {
+    const text = await here(['link', 'describe', 'old'])
+    return /^orders +2 +copying +0 +0 s +-$/m.test(text) ? { found: text } : { missing: text }
+  }
+  await waitUntil('the copy', isCopied)
+  assert.match(await here(['produce', 'orders'], { file: 'd\n', code: 1 }), /read-only until it is promoted/)
+  assert.match(
+    await here(['link', 'delete', 'old'], { code: 1 }),
+    /"orders" is a mirror of the link: promote or delete/,
+  )
+  assert.match(await here(['link', 'verify', 'old', '--records']), /^Compared 1 topic and 0 groups .*: no differences/)
+  assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it takes records now.\n')
+  await here(['produce', 'orders', '--quiet'], { file: 'd\n' })
+  assert.deepEqual((await here(['consume', 'orders'])).trim().split('\n').sort(), ['a', 'b', 'c', 'd'])
+  assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
+})
+
+test('a copy that has failed is promoted only with --now, and the command says so', async () => {
+  await there(['topic', 'create', 'bills'])
+  await there(['produce', 'bills', '--quiet'], { file: 'a\n' })
+  await here(['link', 'create', 'broken', '--from', source!.bootstrap, '--topics', 'bills'])
+  const shows = (state: RegExp) => async () => {
+    const text = await here(['link', 'describe', 'broken'])
+    return state.test(text) ? { found: text } : { missing: text }
+  }
+  await waitUntil('the copy', shows(/^bills +1 +copying +0 /m))
+  await there(['topic', 'delete', 'bills'])
+  await there(['topic', 'create', 'bills'])
+  await waitUntil('the failure', shows(/^bills +1 +failed /m))
+  const refusal = await here(['link', 'promote', 'broken'], { code: 2 })
+  assert.match(refusal, /Cannot copy bills-0 to its end: The topic was deleted and created again/)
+  assert.match(await here(['link', 'promote', 'broken', '--now']), /^Promoted bills/m)
+  await here(['link', 'delete', 'broken'])
+})
+
+test('a topic that is not copied is shown, and stops a promotion until it is accepted by name', async () => {
+  await there(['topic', 'create', 'pl-a', 'pl-x.y'])
+  await here(['topic', 'create', 'pl-x_y'])
+  const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])
+  assert.match(created, /^No topic of the source matches pl\.\*/m)
+  const difference = /^topic:pl-x\.y \(different\): The topic is not copied/m
+  await waitUntil('the failure', async () => {
+    const text = await here(['top', '--once'])
+    return /task link is failing .*"pl-x\.y"/.test(text) ? { found: text } : { missing: text }
+  })
+  assert.match(await here(['link', 'describe', 'partial']), difference)
+  assert.match(await here(['link', 'verify', 'partial'], { code: 1 }), difference)
+  assert.match(await here(['link', 'promote', 'partial'], { code: 1 }), difference)
+  assert.match(await here(['link', 'promote', 'partial', '--accept', 'topic:pl-x.y']), /^Promoted pl-a/m)
+  assert.match(await here(['link', 'delete', 'partial']), difference)
+})
+
+test('a link is changed with what is given, and not to an address without a cluster', async () => {
+  await here(['link', 'create', 'changed', '--from', source!.bootstrap, '--topics', 'none*'])
+  assert.match(await here(['link', 'alter', 'changed'], { code: 2 }), /Say what to change/)
+  assert.equal(await here(['link', 'alter', 'changed', '--topics', 'late*']), 'Changed link changed.\n')
+  assert.match(await here(['link', 'list']), /^changed +\S+ +late\* +\*$/m)
+  const alter = ['link', 'alter', 'changed', '--from-config', '/source']
+  const jaas = 'x.PlainLoginModule required username="u" password="p";'
+  const sasl = `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=${jaas}\n`
+  await here(alter, { files: { '/source': sasl } })
+  await here([...alter, '--from', '127.0.0.1:1'], { code: 3, files: { '/source': 'security.protocol=PLAINTEXT\n' } })
+  const login = async () => {
+    await using client = await openClient({ bootstrap: own!.bootstrap })
+    const [link] = await describeConfigs(client, [{ type: 'link', name: 'changed' }])
+    return link!.entries.map(({ name }) => name).filter((name) => /^s/.test(name))
+  }
+  assert.deepEqual(await login(), ['sasl.jaas.config', 'sasl.mechanism', 'security.protocol'])
+  await here(alter, { files: { '/source': 'security.protocol=PLAINTEXT\n' } })
+  assert.deepEqual(await login(), ['security.protocol'])
+  await here(['link', 'delete', 'changed'])
+})
+
+test('a link to nowhere, a link without a name, and a second one of the same name are refused at once', async () => {
+  const from = ['--from', source!.bootstrap, '--topics', '*']
+  await here(['link', 'create', 'twice', ...from])
+  assert.match(await here(['link', 'create', 'twice', ...from], { code: 2 }), /The link "twice" exists/)
+  const nowhere = ['link', 'create', 'other', '--from', '127.0.0.1:1', '--topics', '*']
+  assert.match(await here(nowhere, { code: 3 }), /Cannot reach any broker/)
+  assert.match(await here(['link', 'describe', 'none'], { code: 2 }), /There is no link "none"/)
+})

@@ -1,0 +1,106 @@
+/** `ottla consume --share` and `ottla group` with a share group, and the operations on its offsets. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { fakeStreams } from '@ottla/cli/testing/cli-fixture.ts'
+import { runCommand } from '@ottla/cli/testing/internals.ts'
+import { openClient } from '@ottla/client'
+import { createTopics, deleteGroupOffsets, incrementalAlterConfigs } from '@ottla/client/admin'
+import { ShareConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+
+/** Two partitions with five records each. */
+async function world() {
+  const stack = new AsyncDisposableStack()
+  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
+  const client = stack.use(await openClient({ bootstrap: broker.bootstrap }))
+  await createTopics(client, [{ name: 't', partitions: 2 }])
+  const producer = stack.use(new Producer(client))
+  for (let i = 0; i < 10; i++) await producer.send('t', { partition: i % 2, value: String(i) })
+  const run = async (...args: string[]) => {
+    const [out, err]: [string[], string[]] = [[], []]
+    const code = await runCommand([...args, '--bootstrap', broker.bootstrap], {
+      streams: fakeStreams({
+        write: (bytes) => {
+          out.push(Buffer.from(bytes as string).toString())
+          return null
+        },
+        writeError: (text) => void err.push(text),
+      }),
+      clock: systemClock,
+      disk: new MemoryDisk(),
+      signal: new AbortController().signal,
+      openClient: async (bootstrap) => await openClient({ bootstrap }),
+    })
+    return { code, text: out.join(''), error: err.join('') }
+  }
+  const offsets = async () => {
+    const [group] = JSON.parse((await run('group', 'describe', 'work', '--json')).text)
+    assert.equal(group.type, 'share')
+    return group.partitions.map((row: { committed: number; lag: number }) => [row.committed, row.lag])
+  }
+  return { client, run, offsets, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
+}
+
+test('a share group is set to the beginning, works off its records, and is deleted', { timeout: 60_000 }, async () => {
+  await using it = await world()
+  // The group gets its first offsets, and with them its kind, from its first member.
+  assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
+  const first = it.run('consume', 't', '--share', 'work', '--count', '1')
+  await using producer = new Producer(it.client)
+  while ((await it.run('group', 'list', '--type', 'share')).text.split('\n').length < 3) await producer.flush()
+  const late = setInterval(() => void producer.send('t', { partition: 0, value: 'late' }).catch(() => {}), 100)
+  const { code, text, error } = await first
+  clearInterval(late)
+  assert.deepEqual([code, text, error], [0, 'late\n', ''])
+
+  const reset = await it.run('group', 'reset-offsets', 'work', '--topic', 't', '--to', 'earliest', '--execute')
+  assert.deepEqual([reset.code, reset.error], [0, ''])
+  assert.deepEqual(
+    (await it.offsets()).map(([committed]: number[]) => committed),
+    [0, 0],
+  )
+  const read = await it.run('consume', 't', '--share', 'work', '--count', '10', '--json')
+  assert.equal(read.code, 0, read.error)
+  const records = read.text.trim().split('\n')
+  assert.equal(new Set(records).size, 10)
+  assert.match(records[0]!, /"value":/)
+
+  const [parted] = await deleteGroupOffsets(it.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
+  assert.match(parted!.error!.message, /forgets whole topics/)
+  const forgotten = await it.run('group', 'delete-offsets', 'work', '--topic', 't')
+  assert.deepEqual([forgotten.code, forgotten.error], [0, ''])
+  assert.deepEqual(await it.offsets(), [])
+  assert.equal((await it.run('group', 'delete', 'work')).text, 'Deleted group work\n')
+})
+
+test('the description of a share group tells which records are with members, came back, and were given up', async () => {
+  await using it = await world()
+  const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
+  await incrementalAlterConfigs(it.client, [{ resource: { type: 'group', name: 'work' }, changes }])
+  await using worker = ShareConsumer.join(it.client, { group: 'work', topics: ['t'] })
+  let taken = 0
+  for await (const record of worker.records()) {
+    if (record.offset === 0) record.reject()
+    if (++taken === 10) break
+  }
+  await worker.commit()
+  const [group] = JSON.parse((await it.run('group', 'describe', 'work', '--json')).text)
+  const counts = { locked: 4, waiting: 0, delayed: 0, givenUp: 1 }
+  assert.deepEqual(
+    group.partitions.map(({ inFlight }: { inFlight: unknown }) => inFlight),
+    [counts, counts],
+  )
+  const { text } = await it.run('group', 'describe', 'work')
+  assert.match(text, /LOCKED +WAITING +DELAYED +GIVEN UP/)
+  assert.match(text, /t +0 +1 +5 +4 +4 +0 +0 +1 /)
+})
+
+test('options that a share group does not need are refused', async () => {
+  await using it = await world()
+  const refused = await it.run('consume', 't', '--share', 'work', '--group', 'other')
+  assert.equal(refused.code, 2)
+  assert.match(refused.error, /leave it out with --share/)
+})

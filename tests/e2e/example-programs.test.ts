@@ -1,0 +1,163 @@
+/**
+ * The programs of examples/programs as a user has them: beside the built package, checked by the compiler, and run against a broker.
+ * The broker tells what they have done.
+ */
+import assert from 'node:assert/strict'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { after, before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Broker } from '@ottla/broker'
+import { type Admin, Kafka } from '@ottla/client/kafka'
+import { BUILT_OTTLA, NODE26, REPOSITORY, run, succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const POLL_MS = 50
+
+const user = new TempDirectory('programs')
+let broker: Broker
+let kafka: Kafka
+let admin: Admin
+let env: { BROKERS: string; PORT: string }
+
+before(async () => {
+  if (!existsSync(BUILT_OTTLA)) await succeed('npm', ['run', 'build'], { cwd: REPOSITORY })
+  mkdirSync(user.of('node_modules'))
+  symlinkSync(REPOSITORY, user.of('node_modules/ottla'))
+  symlinkSync(`${REPOSITORY}node_modules/@types`, user.of('node_modules/@types'))
+  writeFileSync(user.of('package.json'), '{ "type": "module" }')
+  cpSync(`${REPOSITORY}examples/programs`, user.path, { recursive: true })
+  const settings = { 'group.initial.rebalance.delay.ms': '0', 'num.partitions': '3' }
+  broker = await Broker.start({ storage: 'memory', port: 0, settings })
+  env = { BROKERS: broker.bootstrap, PORT: '0' }
+  kafka = new Kafka({ brokers: broker.bootstrap })
+  admin = await kafka.admin()
+})
+
+after(async () => {
+  await kafka.close()
+  await broker[Symbol.asyncDispose]()
+})
+
+async function send(topic: string, values: readonly string[]): Promise<void> {
+  const producer = await kafka.producer()
+  await producer.sendBatch(
+    topic,
+    values.map((value) => ({ value })),
+  )
+}
+
+async function valuesOf(topic: string): Promise<string[]> {
+  const [description] = await admin.describeTopics([topic])
+  const assignments = description!.partitions.map(({ partition }) => {
+    return { topic, partition, from: 'beginning', until: 'end' } as const
+  })
+  const values: string[] = []
+  const reader = await kafka.reader({ assignments, isolation: 'read_committed' })
+  for await (const { value } of reader.records()) values.push(`${value}`)
+  return values.toSorted()
+}
+
+/** A program that runs until it gets SIGTERM, as in a deployment. */
+class Service {
+  readonly #process: ChildProcess
+  output = ''
+
+  constructor(program: string) {
+    this.#process = spawn(NODE26, [program], { cwd: user.path, env: { ...process.env, ...env } })
+    this.#process.stdout!.on('data', (chunk) => {
+      this.output += chunk
+    })
+    this.#process.stderr!.pipe(process.stderr)
+  }
+
+  /** Resolves when the condition holds. Rejects if the program ends before. */
+  async until(holds: () => boolean | Promise<boolean>): Promise<void> {
+    while (!(await holds())) {
+      if (this.#process.exitCode !== null) throw new Error(`The program has ended with ${this.#process.exitCode}`)
+      await sleep(POLL_MS)
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#process.kill('SIGTERM')
+    assert.deepEqual(await once(this.#process, 'close'), [0, null])
+  }
+}
+
+/** Whether the group has committed everything. */
+async function isThrough(group: string, records: number): Promise<boolean> {
+  const offsets = await admin.listGroupOffsets(group)
+  return offsets.reduce((sum, { offset }) => sum + offset, 0) === records && offsets.every(({ lag }) => lag === 0)
+}
+
+// package.test.ts checks the declarations of the package themselves.
+test('the programs pass the strictest checks', async () => {
+  const programs = readdirSync(`${REPOSITORY}examples/programs`)
+  const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck']
+  const args = ['--noEmit', '--target', 'esnext', '--module', 'nodenext', '--types', 'node', ...strict, ...programs]
+  const { output } = await run(`${REPOSITORY}node_modules/.bin/tsc`, args, { cwd: user.path })
+  assert.equal(output.toString(), '')
+})
+
+test('web-server.ts answers when an order is stored, and exactly-once.ts makes one invoice of each', async () => {
+  const server = new Service('web-server.ts')
+  await server.until(() => server.output.endsWith('\n'))
+  const { port } = JSON.parse(server.output)
+  const orders = Array.from({ length: 20 }, (_, index) => `order ${index + 10}`)
+  const answers = orders.map(async (body) => {
+    const response = await fetch(`http://127.0.0.1:${port}`, { method: 'POST', body })
+    return ((await response.json()) as { offset: number }).offset
+  })
+  assert.ok((await Promise.all(answers)).every((offset) => offset >= 0))
+  await server.stop()
+  assert.deepEqual(await valuesOf('orders'), orders)
+
+  const billing = new Service('exactly-once.ts')
+  await billing.until(async () => await isThrough('billing', orders.length))
+  await billing.stop()
+  assert.deepEqual(
+    await valuesOf('invoices'),
+    orders.map((order) => `Invoice for ${order}`),
+  )
+
+  const { output } = await succeed(NODE26, ['replay.ts', 'orders', 'billing', '2020-01-01'], { cwd: user.path, env })
+  assert.equal(output.toString().match(/^orders-\d 0$/gm)?.length, 3)
+})
+
+test('parallel.ts handles every record, and sets the bad ones aside', async () => {
+  const values = Array.from({ length: 60 }, (_, index) => (index % 20 === 7 ? `poison ${index}` : `${index}`))
+  await send('work', values)
+  const workers = new Service('parallel.ts')
+  await workers.until(async () => await isThrough('workers', values.length))
+  await workers.stop()
+  assert.deepEqual(await valuesOf('work-dlt'), ['poison 27', 'poison 47', 'poison 7'])
+})
+
+test('pause.ts waits for longer than a handler may take, and stores everything; service.ts starts and ends', async () => {
+  const orders = await valuesOf('orders')
+  for (const [program, word] of [
+    ['pause.ts', 'stored'],
+    ['service.ts', 'got'],
+  ] as const) {
+    const service = new Service(program)
+    const lines = (): string[] => service.output.split('\n').filter((line) => line !== '')
+    await service.until(() => lines().length >= orders.length)
+    await service.stop()
+    assert.deepEqual(
+      lines().toSorted(),
+      orders.map((order) => `${word} ${order}`),
+    )
+  }
+})
+
+test('import.ts sends each line, topics.ts shows what there is, and orders.test.ts passes', async () => {
+  const lines = Array.from({ length: 5000 }, (_, index) => `line ${index}`)
+  writeFileSync(user.of('lines.txt'), lines.join('\n'))
+  await succeed(NODE26, ['import.ts', 'lines.txt'], { cwd: user.path, env })
+  assert.deepEqual(await valuesOf('lines'), lines.toSorted())
+  const { output } = await succeed(NODE26, ['topics.ts'], { cwd: user.path, env })
+  assert.match(output.toString(), /^retention\.ms 2000\n[\s\S]*^events 3\n[\s\S]*^lines 3\n/m)
+  await succeed(NODE26, ['--test', 'orders.test.ts'], { cwd: user.path })
+})

@@ -1,0 +1,303 @@
+/** `kafka.queue` and `ottla queue` with Ottla's broker. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
+import { Broker } from '@ottla/broker'
+import { fakeStreams } from '@ottla/cli/testing/cli-fixture.ts'
+import { runCommand } from '@ottla/cli/testing/internals.ts'
+import { type ClientEvent, formats, openClient } from '@ottla/client'
+import { ProducerFencedError, SchemaRegistryError } from '@ottla/client/errors'
+import { Kafka } from '@ottla/client/kafka'
+import type { Job, WorkOptions } from '@ottla/client/queue'
+
+const NO_BACKOFF = { firstMs: 1, maxMs: 1 }
+const DAY_MS = 24 * 3_600_000
+const SETTINGS = {
+  'offsets.topic.num.partitions': '1',
+  'share.coordinator.state.topic.num.partitions': '1',
+  'transaction.state.log.num.partitions': '1',
+}
+
+async function fixture(settings: Record<string, string> = {}) {
+  const stack = new AsyncDisposableStack()
+  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: { ...SETTINGS, ...settings } }))
+  const events: ClientEvent[] = []
+  const connect = () => stack.use(new Kafka({ brokers: broker.bootstrap, onEvent: (event) => events.push(event) }))
+  const kafka = connect()
+  const queue = kafka.queue('mails', { value: formats.json<string>() })
+  /** Works until the handler has called `stop`. */
+  const work = async (handler: (job: Job<string>, stop: () => void) => unknown, options: WorkOptions = {}) => {
+    const stopping = new AbortController()
+    const working = queue.work((job) => handler(job, () => stopping.abort()), { ...options, signal: stopping.signal })
+    await assert.rejects(working, { name: 'AbortError' })
+  }
+  const take = async (count: number): Promise<string[]> => {
+    const values: string[] = []
+    await work(({ value }, stop) => values.push(value) === count && stop())
+    return values
+  }
+  /** Makes the next jobs dead. */
+  const fail = async (count: number): Promise<void> => {
+    let left = count
+    const handler = (_: unknown, stop: () => void): never => {
+      if (--left === 0) stop()
+      throw new RangeError('No such mailbox')
+    }
+    await work(handler, { attempts: 1 })
+  }
+  const letters = async () => {
+    const assignments = [{ topic: 'dlq.mails', partition: 0, from: 'beginning', until: 'end' }] as const
+    await using reader = await kafka.reader({ assignments })
+    return await Array.fromAsync(reader.records(), ({ value, headers }): Record<string, string> => {
+      const named = headers.map((header) => [header.key.replace('__dlq.errors.', ''), String(header.value)])
+      return { value: String(value), ...Object.fromEntries(named) }
+    })
+  }
+  const ottla = async (...args: string[]): Promise<string> => {
+    let text = ''
+    const write = (bytes: unknown): null => {
+      text += Buffer.from(bytes as string).toString()
+      return null
+    }
+    const code = await runCommand([...args, '--bootstrap', broker.bootstrap], {
+      streams: fakeStreams({ write, writeError: write }),
+      clock: systemClock,
+      disk: new MemoryDisk(),
+      signal: new AbortController().signal,
+      openClient: async (bootstrap) => await openClient({ bootstrap }),
+    })
+    return code === 0 ? text : `exit code ${code}: ${text}`
+  }
+  const dispose = () => stack[Symbol.asyncDispose]()
+  return { kafka, connect, queue, events, work, take, fail, letters, ottla, [Symbol.asyncDispose]: dispose }
+}
+
+test('jobs that are added before the first worker run, and delayed ones when they are due', async () => {
+  await using it = await fixture()
+  await it.queue.add('tomorrow', { at: new Date(Date.now() + DAY_MS) })
+  await it.queue.add('now')
+  assert.deepEqual(await it.queue.counts(), { waiting: 2, active: 0, delayed: null, dead: 0 })
+  await it.work(async ({ value }, stop) => {
+    if (value !== 'now') return stop()
+    const counts = await it.queue.counts()
+    await it.queue.add(JSON.stringify(counts), { delayMs: 50.5 })
+    stop()
+  })
+  assert.deepEqual(await it.take(1), [JSON.stringify({ waiting: 0, active: 1, delayed: 1, dead: 0 })])
+})
+
+test('a job of a transaction runs only if it commits', async () => {
+  await using it = await fixture()
+  const producer = await it.kafka.producer({ transactionalId: 'shop' })
+  const aborted = producer.transaction(async (transaction) => {
+    await it.queue.add('aborted', { transaction })
+    throw new Error('Out of stock')
+  })
+  await assert.rejects(aborted, /Out of stock/)
+  await producer.transaction((transaction) => void it.queue.add('committed', { transaction }))
+  assert.deepEqual(await it.take(1), ['committed'])
+})
+
+test('after its last attempt a job is a dead letter with its headers and the error', async () => {
+  await using it = await fixture()
+  await it.queue.add('bad', { headers: [{ key: 'trace', value: '7' }] })
+  const attempts: number[] = []
+  const handler = ({ attempt }: Job<string>, stop: () => void): never => {
+    if (attempts.push(attempt) === 7) stop()
+    throw new RangeError('No such mailbox')
+  }
+  await it.work(handler, { attempts: 7, backoff: NO_BACKOFF })
+  assert.deepEqual(attempts, [1, 2, 3, 4, 5, 6, 7])
+  const [{ stacktrace, ...letter } = {}, ...others] = await it.letters()
+  const place = { topic: 'mails', partition: '0', offset: '0', group: 'mails', 'delivery.count': '7' }
+  assert.deepEqual(letter, {
+    value: '"bad"',
+    trace: '7',
+    ...place,
+    message: 'No such mailbox',
+    exception: 'RangeError',
+  })
+  assert.match(stacktrace!, /job-queue\.test\.ts/)
+  assert.deepEqual(others, [])
+  assert.equal(it.events.filter(({ type }) => type === 'job-dead').length, 1)
+  assert.deepEqual(await it.queue.counts(), { waiting: 0, active: 0, delayed: null, dead: 1 })
+})
+
+test('an outage of the schema registry uses up no attempt', async () => {
+  await using it = await fixture()
+  await it.queue.add('good')
+  let failuresLeft = 12
+  const decode = async (bytes: Buffer): Promise<string> => {
+    if (failuresLeft-- > 0) throw new SchemaRegistryError('The registry is unavailable', 'away')
+    return String(bytes)
+  }
+  const queue = it.kafka.queue('mails', { value: { isLate: true, encode: (text: string) => text, decode } })
+  const handled = deferred<number>()
+  const working = queue.work(({ attempt }) => handled.resolve(attempt), { attempts: 1, backoff: NO_BACKOFF })
+  assert.equal(await handled.promise, 1)
+  await Promise.all([working, it.kafka.close()])
+})
+
+test('a fatal error ends the worker, and its job keeps all attempts', async () => {
+  await using it = await fixture()
+  await it.queue.add('good')
+  const error = new ProducerFencedError('Fenced')
+  const working = it.queue.work(() => Promise.reject(error), { attempts: 1 })
+  await assert.rejects(working, error)
+  const attempts: number[] = []
+  await it.work(({ attempt }, stop) => attempts.push(attempt) && stop())
+  assert.deepEqual(attempts, [1])
+})
+
+test('an add that may not create the queue names the ACLs, and succeeds once it has them', async () => {
+  await using it = await fixture({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  })
+  const admin = await it.kafka.admin()
+  const group = { resourceType: 'group', resourceName: 'mails', patternType: 'literal' } as const
+  const acl = { ...group, principal: 'User:ANONYMOUS', host: '*', permission: 'deny', operation: 'all' } as const
+  await admin.createAcls([acl])
+  await assert.rejects(it.queue.add('a'), { error: 'GROUP_AUTHORIZATION_FAILED', message: /needs the ACLs Create/ })
+  await admin.deleteAcls([acl])
+  await it.queue.add('b')
+})
+
+test('the broker writes the dead letter if the worker cannot', async () => {
+  await using it = await fixture()
+  await it.queue.add('bad')
+  await it.ottla('topic', 'alter', 'dlq.mails', '--set', 'max.message.bytes=1000')
+  const handler = (_: unknown, stop: () => void): never => {
+    stop()
+    throw new Error('long '.repeat(1000))
+  }
+  await it.work(handler, { attempts: 1 })
+  await using reader = await it.kafka.reader({ assignments: [{ topic: 'dlq.mails', partition: 0, from: 0 }] })
+  await reader.records().next()
+  const [{ value, message } = {}] = await it.letters()
+  assert.deepEqual([value, message], ['"bad"', 'Offset rejected by client.'])
+})
+
+test('a job that hangs or cannot be decoded is dead, and the next one runs', async () => {
+  await using it = await fixture()
+  await it.queue.add('hangs')
+  await (await it.kafka.producer()).send('mails', { value: 'no JSON' })
+  await it.queue.add('good')
+  const signals: AbortSignal[] = []
+  const handler = ({ value, signal }: Job<string>, stop: () => void) => {
+    signals.push(signal)
+    return value === 'good' ? stop() : deferred().promise
+  }
+  await it.work(handler, { attempts: 1, timeoutMs: 20 })
+  assert.equal(signals[0]!.reason.name, 'TimeoutError')
+  assert.deepEqual(
+    (await it.letters()).map(({ exception }) => exception),
+    ['TimeoutError', 'DecodingError'],
+  )
+})
+
+test('close waits for a running handler, and stores the jobs that were added before it', async () => {
+  await using it = await fixture()
+  await it.queue.add('first')
+  const kafka = it.connect()
+  const queue = kafka.queue('mails', { value: formats.json<string>() })
+  await queue.work(async () => {
+    void kafka.close()
+    await queue.add('second')
+  })
+  const adding = it.connect()
+  const other = adding.queue('mails', { value: formats.json<string>() })
+  await other.add('third')
+  await Promise.all([other.add('fourth'), adding.close()])
+  assert.deepEqual(await it.take(3), ['second', 'third', 'fourth'])
+})
+
+test('a handler that close waits for can add to another queue, and queues share one producer', async () => {
+  await using it = await fixture()
+  await it.queue.add('first')
+  const kafka = it.connect()
+  const client = await kafka.client()
+  const open = () => kafka.queue('mails', { value: formats.json<string>() })
+  await open().work(async () => {
+    const partCount = client.parts.size
+    await open().counts()
+    void kafka.close()
+    await open().add(`${client.parts.size - partCount} more parts`)
+  })
+  assert.deepEqual(await it.take(1), ['0 more parts'])
+})
+
+test('a retry deletes letters after each transaction, and never the offsets that a later call may need', async () => {
+  await using it = await fixture()
+  await it.queue.counts()
+  const letterOf = (group: string) => {
+    const headers = Object.entries({ topic: 'mails', group })
+    return { value: '"job"', headers: headers.map(([name, value]) => ({ key: `__dlq.errors.${name}`, value })) }
+  }
+  const producer = await it.kafka.producer()
+  await producer.sendBatch('dlq.mails', [...Array<string>(1_001).fill('mails'), 'other'].map(letterOf))
+  await assert.rejects(it.queue.retryDead(), /also has dead letters of group "other"/)
+  assert.equal((await it.letters()).length, 2)
+  await it.queue.retryDead({ countMax: 1 })
+  const [committed] = await (await it.kafka.admin()).listGroupOffsets('mails.retry-dead')
+  assert.equal(committed?.offset, 1_001)
+})
+
+test('the offsets of an earlier retry do not hide the letters of a recreated topic', async () => {
+  await using it = await fixture()
+  for (const value of ['a', 'b']) await it.queue.add(value)
+  await it.fail(2)
+  await it.queue.retryDead()
+  await (await it.kafka.admin()).deleteTopics(['dlq.mails'])
+  await it.fail(1)
+  assert.equal((await it.queue.retryDead()).retried, 1)
+})
+
+test('dead jobs go back once, also with two calls at a time, and letters without a job stay', async () => {
+  await using it = await fixture()
+  for (const value of ['a', 'b', 'c']) await it.queue.add(value)
+  await it.fail(3)
+  await (await it.kafka.producer()).send('dlq.mails', { value: null })
+  assert.match(await it.ottla('queue', 'describe', 'mails'), /^mails +0 +0 +- +4$/m)
+  assert.match(await it.ottla('queue', 'dead', 'mails'), /1 +No such mailbox +"a"$/m)
+  assert.equal(await it.ottla('queue', 'retry', 'mails', '--count', '1'), 'Sent 1 dead job back to mails\n')
+  await Promise.allSettled([it.queue.retryDead(), it.queue.retryDead()])
+  assert.equal((await it.queue.retryDead()).retried, 0)
+  await it.queue.add('end')
+  assert.deepEqual(await it.take(4), ['a', 'b', 'c', 'end'])
+  assert.deepEqual(new Set((await it.letters()).map(({ value }) => value)), new Set(['null']))
+  await it.queue.add('again')
+  await it.fail(1)
+  assert.equal((await it.queue.retryDead()).retried, 1)
+})
+
+test('a queue keeps the settings of an operator, and rejects what cannot work', async () => {
+  await using it = await fixture()
+  const settings = ['--set', 'errors.deadletterqueue.topic.name=dlq.own', '--config', 'share.delivery.count.limit=3']
+  assert.match(await it.ottla('group', 'alter', 'mails', ...settings), /^Altered group mails/)
+  await assert.rejects(it.queue.add('late', { delayMs: 31 * DAY_MS }), /retention\.ms/)
+  assert.match(await it.ottla('group', 'settings', 'mails'), /name +dlq\.own +group[\s\S]*limit +3 +group/)
+  await assert.rejects(it.queue.add('x', { delay: 5 } as object), /did you mean "delayMs"/)
+  await assert.rejects(it.queue.add('x', { priority: 1 } as object), /no option "priority"/)
+  await assert.rejects(it.queue.add('x', { at: new Date('soon') }), RangeError)
+  await assert.rejects(
+    it.queue.work(() => {}, { attempts: 11 }),
+    /share\.delivery\.count\.limit/,
+  )
+  await assert.rejects(
+    it.queue.work(() => {}, { backoff: 5 } as object),
+    RangeError,
+  )
+  assert.throws(() => it.kafka.queue('a:b', { value: formats.text }), RangeError)
+  assert.match(await it.ottla('queue', 'describe', 'missing'), /^exit code/)
+})
+
+test('reset-offsets --share creates a share group', async () => {
+  await using it = await fixture()
+  await it.queue.add('a')
+  await it.ottla('group', 'reset-offsets', 'audit', '--share', '--topic', 'mails', '--to', 'earliest', '--execute')
+  assert.match(await it.ottla('group', 'list', '--type', 'share'), /^audit /m)
+  assert.match(await it.ottla('queue', 'describe', 'audit'), /^audit +1 +0 +- +-$/m)
+})

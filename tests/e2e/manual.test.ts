@@ -1,0 +1,118 @@
+/**
+ * Runs each TypeScript block of the manual to its end, beside the built package and against a cluster of its own. A block that consumes
+ * gets records until it has handled one, and then SIGTERM. It must exit with 0 and leave its groups. A new block is run without being
+ * registered; manual-context.ts has the names that it may take for granted.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { dirname } from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Kafka } from '@ottla/client/kafka'
+import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { TestCluster } from '@ottla/testing'
+import { Rolldown } from 'tsdown'
+import { type CodeBlock, manualBlocks } from '../support/manual-blocks.ts'
+import { BUILT_OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { contextFor, HANDLED, MODULES } from './manual-context.ts'
+
+/** manual-languages.test.ts runs these. */
+const OTHER_PROGRAMS = ['python', 'java', 'go']
+/** Commands, settings and output. */
+const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
+/** Its block quotes the broker's source. */
+const FOR_CONTRIBUTORS = 'docs/fault-tests.md'
+
+const RUN_MS_MAX = 60_000
+const FEED_INTERVAL_MS = 100
+
+const user = new TempDirectory('manual')
+const fake = new FakeRegistry()
+const registry = createServer(async (request, response) => {
+  const body = Buffer.concat(await request.toArray()).toString()
+  const answer = await fake.answer(request.method!, request.url!.split('?')[0]!, body)
+  response.writeHead(answer.status).end(JSON.stringify(answer.body))
+})
+
+before(async () => {
+  if (!existsSync(BUILT_OTTLA)) await succeed('npm', ['run', 'build'], { cwd: REPOSITORY })
+  for (const [path, text] of Object.entries({ ...MODULES, 'package.json': '{ "type": "module" }' })) {
+    mkdirSync(dirname(user.of(path)), { recursive: true })
+    writeFileSync(user.of(path), text)
+  }
+  symlinkSync(REPOSITORY, user.of('node_modules/ottla'))
+  symlinkSync(`${REPOSITORY}node_modules/@nestjs`, user.of('node_modules/@nestjs'))
+  await once(registry.listen(0, '127.0.0.1'), 'listening')
+})
+
+after(() => registry.close())
+
+/** Puts the addresses of this test in place of the manual's. No program may reach for another one. */
+function withAddresses(code: string, { bootstrap }: TestCluster): string {
+  const { port } = registry.address() as AddressInfo
+  return code.replaceAll(/\b[\w.-]+:\d{4,5}\b/g, (address) => {
+    if (address === 'registry:8081') return `127.0.0.1:${port}`
+    assert.match(address, /:9092$/, 'The test has no server for this address')
+    return bootstrap
+  })
+}
+
+/** Returns the name of the file to run. */
+async function writeProgram({ place, code }: CodeBlock, cluster: TestCluster): Promise<string> {
+  const name = place.replaceAll(/\W/g, '-')
+  writeFileSync(user.of(`${name}-context.js`), withAddresses(contextFor(code), cluster))
+  const program = `import { close as closeContext } from '../support${name}-context.js'; ${withAddresses(code, cluster)}`
+  writeFileSync(user.of(`${name}.ts`), `${program}\nawait closeContext()\n`)
+  if (!/^\s*@\w+\(/m.test(code)) return `${name}.ts`
+  // Node does not run decorators.
+  const external = (id: string): boolean => /^(@nestjs|ottla|node:|\.\/)/.test(id)
+  const transform = { decorator: { legacy: true } }
+  await Rolldown.build({ input: user.of(`${name}.ts`), external, transform, output: { file: user.of(`${name}.js`) } })
+  return `${name}.js`
+}
+
+async function runToItsEnd(block: CodeBlock): Promise<void> {
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 4 }, { name: 'invoices' }] })
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const [producer, admin] = [await kafka.producer(), await kafka.admin()]
+  // The test runner would make a block that calls `test` report to this process.
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const options = { cwd: user.path, env, timeout: RUN_MS_MAX, killSignal: 'SIGKILL' } as const
+  const child = spawn(process.execPath, [await writeProgram(block, cluster)], options)
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+  const closed = once(child, 'close')
+  if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !block.code.includes("'node:test'")) {
+    while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
+      assert.ok(child.exitCode === null && child.signalCode === null, `It has ended without a record:\n${output}`)
+      await producer.send('orders', { key: 'customer 7', value: '{"book":"Emma","count":2}' })
+      await sleep(FEED_INTERVAL_MS)
+    }
+    child.kill('SIGTERM')
+  }
+  assert.deepEqual(await closed, [0, null], `Exit code ${child.exitCode}, signal ${child.signalCode}:\n${output}`)
+  const groupIds = (await admin.listGroups()).map(({ groupId }) => groupId)
+  const members = (await admin.describeGroups(groupIds)).flatMap((group) => group.members)
+  assert.deepEqual(members, [], 'It has not left its group')
+}
+
+const blocks = manualBlocks().filter(({ page }) => page !== FOR_CONTRIBUTORS)
+
+test('each block of the manual is in a language that a test runs, or is no program', () => {
+  const known = ['ts', ...OTHER_PROGRAMS, ...NO_PROGRAMS]
+  assert.deepEqual(
+    blocks.filter(({ language }) => !known.includes(language)).map(({ place }) => place),
+    [],
+  )
+})
+
+describe('the programs of the manual', { concurrency: 3 }, () => {
+  for (const block of blocks.filter(({ language }) => language === 'ts')) {
+    test(`${block.place} runs to its end`, () => runToItsEnd(block))
+  }
+})

@@ -1,0 +1,30 @@
+/** The settings in docs/production.md. The steps of the page are tried by hand. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { parseProperties } from '@ottla/base'
+import { loadConfig } from '@ottla/broker/options'
+import { REPOSITORY } from '../support/processes.ts'
+
+const PAGE = readFileSync(`${REPOSITORY}docs/production.md`, 'utf8')
+
+test('a broker accepts the settings of the page for production, and each has an effect', () => {
+  const text = /```properties\n(node\.id=1\n[^`]*)```/.exec(PAGE)![1]!
+  const { config, ignored } = loadConfig({ files: [{ name: 'server.properties', text }] })
+  assert.deepEqual(ignored, [])
+  assert.deepEqual(
+    config.listeners.map(({ securityProtocol, advertisedHost }) => [securityProtocol, advertisedHost]),
+    [['SASL_SSL', 'kafka1']],
+  )
+  assert.ok(config.hasAuthorizer)
+})
+
+test('the users of the page are those of its settings and of its commands', () => {
+  const users = [...PAGE.matchAll(/^SCRAM-SHA-256=\[name=(\w+),password=([\w-]+)\]$/gm)].map(([, ...user]) => user)
+  const logins = [...PAGE.matchAll(/^(?:listener|sasl)\..*username="(\w+)" password="([\w-]+)";$/gm)].map(
+    ([, ...one]) => one,
+  )
+  assert.equal(users.length, 2)
+  assert.deepEqual(logins.toSorted(), users.toSorted())
+  assert.equal(parseProperties(PAGE.match(/```properties\n(security[^`]*)```/)![1]!).length, 5)
+})

@@ -1,0 +1,96 @@
+/** `ottla start --brokers 3`: three processes that are one cluster. Any of them may be killed. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, describeCluster, describeTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const directory = new TempDirectory('several')
+after(() => directory[Symbol.dispose]())
+
+const BROKERS = ['--brokers', '3']
+const TOPIC = 't'
+/** Records that are sent together, and awaited. */
+const TOGETHER = 20
+
+test('a killed broker of several comes back, no acknowledged record is lost, and SIGTERM ends all', async () => {
+  await using cluster = await BrokerProcess.start({ dataDir: directory.of('killed'), args: BROKERS })
+  await using client = await openClient({ bootstrap: cluster.bootstrap })
+  await createTopic(client)
+  await using producer = new Producer(client)
+  const sent = await produce(producer, [], () => false)
+  const { leader } = await partitionOf(client)
+  process.kill(await pidOf(cluster, leader), 'SIGKILL')
+  await produce(producer, sent, async () => (await partitionOf(client)).leader === leader)
+  await produce(producer, sent, async () => (await partitionOf(client)).isr.length < 3)
+  assert.deepEqual(await readValues(client, TOPIC), sent)
+  const { brokers } = await describeCluster(client)
+  assert.deepEqual(
+    brokers.map(({ host, port }) => `${host}:${port}`).toSorted(),
+    cluster.bootstrap.split(',').toSorted(),
+  )
+  // The output of a process closes when all that have it have ended: the brokers have it too.
+  assert.deepEqual(await cluster.stop(), { exitCode: 0, signal: null })
+})
+
+test('with the first process all brokers end, and their data open in one process and in several', async () => {
+  const dataDir = directory.of('first')
+  const sent = await whileRunning({ dataDir, args: BROKERS }, async (client) => {
+    await createTopic(client)
+    await using producer = new Producer(client)
+    return await produce(producer, [], () => false)
+  })
+  for (const args of [[...BROKERS, '--in-process'], BROKERS]) {
+    assert.deepEqual(await whileRunning({ dataDir, args }, (client) => readValues(client, TOPIC)), sent)
+  }
+  await assert.rejects(BrokerProcess.start({ dataDir }), { exitCode: 1, errors: /Start them together with --brokers/ })
+})
+
+test('what stops a broker from starting is told once, with the exit code of a single one', async () => {
+  const start = (...args: string[]) =>
+    BrokerProcess.start({ dataDir: directory.of('refused'), args: [...BROKERS, ...args] })
+  await assert.rejects(start('--set', 'num.partitions=many'), { exitCode: 2, errors: /^ottla: .*num\.partitions.*\n$/ })
+  await assert.rejects(start('--set', 'node.id=7'), { exitCode: 2, errors: /^ottla: .*node\.id.*\n$/ })
+})
+
+/** Kills the first process at the end. */
+async function whileRunning<Result>(
+  options: { readonly dataDir: string; readonly args: readonly string[] },
+  use: (client: Client) => Promise<Result>,
+): Promise<Result> {
+  await using cluster = await BrokerProcess.start(options)
+  await using client = await openClient({ bootstrap: cluster.bootstrap })
+  return await use(client)
+}
+
+async function createTopic(client: Client): Promise<void> {
+  const [created] = await createTopics(client, [{ name: TOPIC, partitions: 1, replicationFactor: 3 }])
+  assert.equal(created?.error, null)
+}
+
+async function partitionOf(client: Client) {
+  const [topic] = await describeTopics(client, [TOPIC])
+  return topic!.partitions[0]!
+}
+
+/** Sends numbers at least once, and until `more` is false. Returns all that were acknowledged. */
+async function produce(producer: Producer, sent: string[], more: () => boolean | Promise<boolean>): Promise<string[]> {
+  do {
+    const values = Array.from({ length: TOGETHER }, (_, i) => String(sent.length + i))
+    await Promise.all(values.map((value) => producer.send(TOPIC, { value, partition: 0 })))
+    sent.push(...values)
+  } while (await more())
+  return sent
+}
+
+/** The process of a broker, as the log tells it. */
+async function pidOf(cluster: BrokerProcess, id: number): Promise<number> {
+  const lines = await cluster.logLinesFrom(0, BROKERS.length)
+  const told = lines
+    .map((line) => JSON.parse(line))
+    .findLast((line) => line.process === `broker-${id}` && line.pid !== undefined)
+  return told.pid
+}

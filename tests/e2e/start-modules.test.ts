@@ -1,0 +1,49 @@
+/**
+ * What a start of a broker loads from a clone. Each module costs time and memory at every start. package.test.ts has the same for the
+ * installed package.
+ */
+import assert from 'node:assert/strict'
+import { before, test } from 'node:test'
+import { type LoadedModules, modulesOfStart, UNUSED_OF_NODE } from '../support/loaded-modules.ts'
+import { OTTLA_OF_SOURCES, REPOSITORY } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+/** Raise it only for code that each broker needs to become ready. All other code can be loaded with the first use. */
+const FILES_MAX = 660
+
+/** Code that a broker loads when a setting, an option or a request needs it. */
+const LATER = [
+  /^packages\/(console|insight|service)\//,
+  /^packages\/(client\/src\/registry|schemas)\//,
+  /^packages\/broker\/src\/(metrics|share-partition|telemetry|security\/oauth)\//,
+  /^packages\/metadata\/src\/store\/etcd\//,
+  /^packages\/broker\/src\/local-cluster\.ts$/,
+  /^packages\/server\/src\/(supervisor\/|host\/(?!service-host|client-listeners))/,
+  /^packages\/broker\/src\/security\/sasl\/mechanisms\.ts$/,
+  /^packages\/broker\/src\/network\/listener-tls\.ts$/,
+  /^packages\/base\/src\/network\/tls\/(?!handshake-problem)/,
+  /^node_modules\//,
+]
+
+const directory = new TempDirectory('start-modules')
+let loaded: LoadedModules
+
+before(async () => {
+  loaded = await modulesOfStart(directory, OTTLA_OF_SOURCES)
+})
+
+test('a start loads only code that each broker needs', () => {
+  const files = loaded.files.map((path) => path.replace(REPOSITORY, ''))
+  assert.deepEqual(
+    files.filter((path) => LATER.some((pattern) => pattern.test(path))),
+    [],
+  )
+  assert.ok(files.length <= FILES_MAX, `${files.length} files`)
+})
+
+test('a start loads no parts of Node that it does not use', () => {
+  assert.deepEqual(
+    UNUSED_OF_NODE.filter((name) => loaded.ofNode.includes(name)),
+    [],
+  )
+})

@@ -1,0 +1,161 @@
+/**
+ * What a request or a change costs must not grow with what else the broker holds. Counted in statements, not in time: once
+ * with 20 others, and once with 2,000. A promise is broken if a loop goes through all of them.
+ */
+import assert from 'node:assert/strict'
+import { Session } from 'node:inspector/promises'
+import { test } from 'node:test'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import {
+  alterQuotas,
+  createAcls,
+  createPartitions,
+  createTopics,
+  deleteTopics,
+  incrementalAlterConfigs,
+} from '@ottla/client/admin'
+
+interface Promised {
+  readonly name: string
+  /** Adds others, with numbers from `first` on. */
+  readonly fill: (client: Client, first: number, count: number) => Promise<unknown>
+  /** The measured change. `turn` is a higher number each time, and `others` says how many were added. */
+  readonly change: (client: Client, turn: number, others: number) => Promise<unknown>
+}
+
+const [FEW, MANY] = [20, 2000]
+const REPEATS = 20
+const SETTINGS = {
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'allow.everyone.if.no.acl.found': 'true',
+}
+
+async function makeTopics(client: Client, first: number, count: number): Promise<void> {
+  const names = Array.from({ length: count }, (_, i) => `topic.${first + i}`)
+  for (const { error } of await createTopics(client, names.map(topicOf))) assert.equal(error, null)
+}
+
+function topicOf(name: string) {
+  return { name, partitions: 1, replicationFactor: 1 }
+}
+
+async function allow(client: Client, first: number, count: number): Promise<void> {
+  const acls = Array.from({ length: count }, (_, i) => ({
+    resourceType: 'topic' as const,
+    resourceName: `topic-${first + i}`,
+    patternType: 'literal' as const,
+    principal: 'User:alice',
+    host: '*',
+    operation: 'read' as const,
+    permission: 'allow' as const,
+  }))
+  for (const { error } of await createAcls(client, acls)) assert.equal(error, null)
+}
+
+async function limit(client: Client, first: number, count: number, rate = 1e9): Promise<void> {
+  const users = Array.from({ length: count }, (_, i) => `user-${first + i}`)
+  await alterQuotas(
+    client,
+    users.map((user) => ({ entity: { user }, values: { producer_byte_rate: rate } })),
+  )
+}
+
+/** Makes the topic, or raises the number of its partitions. */
+async function grow(client: Client, first: number, count: number): Promise<void> {
+  const outcomes =
+    first === 0
+      ? await createTopics(client, [{ ...topicOf('grown'), partitions: count }])
+      : await createPartitions(client, [{ name: 'grown', total: first + count }])
+  for (const { error } of outcomes) assert.equal(error, null)
+}
+
+const PROMISES: readonly Promised[] = [
+  {
+    name: 'a topic is created and deleted among others',
+    fill: makeTopics,
+    change: async (client) => {
+      await createTopics(client, [topicOf('of.a_moment')])
+      await deleteTopics(client, ['of.a_moment'])
+    },
+  },
+  {
+    name: 'a group gets a setting beside many topics',
+    fill: makeTopics,
+    change: async (client, turn) => {
+      const change = { name: 'consumer.session.timeout.ms', operation: 'set', value: `${45_000 + turn}` } as const
+      await incrementalAlterConfigs(client, [{ resource: { type: 'group', name: 'group' }, changes: [change] }])
+    },
+  },
+  {
+    name: 'an access control list is added to others',
+    fill: allow,
+    change: async (client, turn) => await allow(client, 1_000_000 + turn, 1),
+  },
+  {
+    name: 'a quota changes among others',
+    fill: limit,
+    change: async (client, turn) => await limit(client, 0, 1, 1e9 + turn),
+  },
+  {
+    name: 'a topic gets one more partition',
+    fill: grow,
+    change: async (client, turn, others) => await grow(client, others + turn, 1),
+  },
+]
+
+for (const { name, fill, change } of PROMISES) {
+  test(`${name} with the same work, be they ${FEW} or ${MANY}`, { timeout: 60_000 }, async () => {
+    using counter = await WorkCounter.start()
+    await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
+    await using client = await openClient({ bootstrap: broker.bootstrap })
+    let turn = 0
+    const workAmong = async (others: number): Promise<number> => {
+      const changes = async (): Promise<void> => {
+        for (let i = 0; i < REPEATS; i++) await change(client, turn++, others)
+      }
+      await changes()
+      return await counter.during(changes)
+    }
+    await fill(client, 0, FEW)
+    const few = await workAmong(FEW)
+    await fill(client, FEW, MANY - FEW)
+    const many = await workAmong(MANY)
+    assert(many < 2 * few, `${many} statements instead of ${few}`)
+  })
+}
+
+/**
+ * Counts how often the statements of the broker run, from V8's coverage. So a test can promise that a request costs the same
+ * however many topics there are, without measuring time. Loops inside V8, as in `new Map(other)`, count once.
+ */
+class WorkCounter implements Disposable {
+  readonly #session = new Session()
+
+  /** Must be called before the broker is started: functions that were compiled earlier do not count their loops. */
+  static async start(): Promise<WorkCounter> {
+    const counter = new WorkCounter()
+    counter.#session.connect()
+    await counter.#session.post('Profiler.enable')
+    await counter.#session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true })
+    return counter
+  }
+
+  /** Resolves with the number of blocks of the broker's sources that have run meanwhile. */
+  async during(work: () => Promise<unknown>): Promise<number> {
+    await this.#take()
+    await work()
+    return await this.#take()
+  }
+
+  async #take(): Promise<number> {
+    const { result } = await this.#session.post('Profiler.takePreciseCoverage')
+    const own = result.filter(({ url }) => url.includes('/packages/broker/src/'))
+    const blocks = own.flatMap(({ functions }) => functions.flatMap(({ ranges }) => ranges))
+    return blocks.reduce((sum, { count }) => sum + count, 0)
+  }
+
+  [Symbol.dispose](): void {
+    this.#session.disconnect()
+  }
+}

@@ -1,0 +1,364 @@
+/**
+ * Owns Apache Kafka on this machine: its jars, which Maven fetches into a cache outside the repository; a process that
+ * is broker and controller, on free ports; and its command-line tools. Needs `java` (17 or later) and, the first time,
+ * `mvn`. OTTLA_KAFKA_JARS names a directory of jars to use instead. Callers choose the settings of the broker.
+ */
+import { type ChildProcessByStdio, spawn, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import type { Readable } from 'node:stream'
+import { deferred } from '@ottla/base'
+import { decodeResponse, encodeRequest } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import type { BrokerAddress } from './cluster.ts'
+import { run, succeed } from './processes.ts'
+import { RawConnection } from './raw-connection.ts'
+
+export const KAFKA_VERSION = '4.4.0'
+
+/** The JVM options of Kafka's own kafka-server-start. */
+export const SERVER_JVM: readonly string[] = [
+  ...['-Xmx1G', '-Xms1G', '-server', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20'],
+  ...['-XX:InitiatingHeapOccupancyPercent=35', '-XX:+ExplicitGCInvokesConcurrent', '-Djava.awt.headless=true'],
+]
+
+export interface ApacheKafkaOptions {
+  /** Must exist. The broker keeps its settings and data there. The caller removes it. */
+  readonly directory: string
+  /** These override the settings of a single node. Default of `node.id`: 1. */
+  readonly settings?: Readonly<Record<string, string>>
+  /** The controller that this broker joins. Default: the broker is its own controller. */
+  readonly controller?: { readonly id: number; readonly port: number } | undefined
+  /** The port that the broker advertises, for example of a relay in front of it. Default: its own port. */
+  readonly advertisedPort?: number
+  /** The name of one more listener. Its protocol is in the settings, and `morePort` is its port. */
+  readonly moreListener?: string
+  /** A directory with more classes, such as plug-ins. */
+  readonly classes?: string
+  /** JVM options. Default: SERVER_JVM. */
+  readonly jvm?: readonly string[]
+  /** Variables of the broker's environment, besides those of this process. */
+  readonly environment?: Readonly<Record<string, string>>
+}
+
+export interface ToolOptions {
+  /** After this time the tool is killed. Its code is then null. */
+  readonly timeoutMs: number
+  /** Standard input of the tool. */
+  readonly input?: string
+}
+
+export interface ToolResult {
+  readonly code: number | null
+  readonly stdout: string
+  readonly stderr: string
+}
+
+const TOOL_HEAP = '-Xmx256M'
+const CLUSTER_ID = 'b3R0bGEtb3JhY2xlLW9uZQ'
+const METADATA_VERSION = 12
+/** A broker that does not serve by then hangs. This is a guard, not a measurement. */
+const READY_MS_MAX = 180_000
+const READY_RETRY_MS = 10
+/** The request is sent again if a broker accepts a connection and does not answer in this time. */
+const ANSWER_MS_MAX = 2_000
+const STOP_MS_MAX = 60_000
+const FETCH_MS_MAX = 600_000
+/** The end of the broker's output that is kept for error messages. */
+const OUTPUT_CHARS_MAX = 20_000
+
+/** The directory of Kafka's jars. Fetches them if they are missing. */
+export async function kafkaJars(): Promise<string> {
+  const given = process.env['OTTLA_KAFKA_JARS']
+  const jars = given ?? (await cachedJars())
+  const isThisKafka = readdirSync(jars).includes(`kafka_2.13-${KAFKA_VERSION}.jar`)
+  if (!isThisKafka) throw new Error(`Cannot run: "${jars}" does not hold Apache Kafka ${KAFKA_VERSION}`)
+  return jars
+}
+
+/** The reason why Kafka's programs cannot run on this machine; null if they can. Fetches nothing. */
+export function kafkaObstacle(): string | null {
+  const jars = process.env['OTTLA_KAFKA_JARS'] ?? join(cacheDirectory(), 'lib')
+  if (!existsSync(jars)) return `there are no jars of Apache Kafka in "${jars}"`
+  const { error } = spawnSync('java', ['--version'], { timeout: ANSWER_MS_MAX })
+  return error === undefined ? null : `java cannot be run: ${error.message}`
+}
+
+/**
+ * Runs one of Kafka's programs to its end, as `bin/kafka-*.sh` do: `runKafkaTool('org.apache.kafka.tools.TopicCommand',
+ * ['--bootstrap-server', …], …)`. An exit code other than 0 is a result, not an error.
+ */
+export async function runKafkaTool(
+  className: string,
+  args: readonly string[],
+  options: ToolOptions,
+): Promise<ToolResult> {
+  const finished = await run('java', javaWords([TOOL_HEAP], await kafkaJars(), [className, ...args]), options)
+  return { code: finished.exitCode, stdout: finished.output.toString(), stderr: finished.errors }
+}
+
+/**
+ * Resolves when the broker lists itself in Metadata. Then it is unfenced, and topics can be created. Default of
+ * `advertisedPort`: the port of the address.
+ */
+export async function untilServing(
+  address: BrokerAddress & { readonly advertisedPort?: number },
+  isAlive: () => boolean,
+): Promise<boolean> {
+  const endMs = performance.now() + READY_MS_MAX
+  while (isAlive() && performance.now() < endMs) {
+    if (await knowsItself(address, address.advertisedPort ?? address.port)) return true
+    await sleep(READY_RETRY_MS)
+  }
+  return false
+}
+
+export class ApacheKafka implements AsyncDisposable {
+  readonly #child: ChildProcessByStdio<null, Readable, Readable>
+  readonly #exited = deferred<void>()
+  readonly host = '127.0.0.1'
+  readonly port: number
+  readonly advertisedPort: number
+  readonly controllerPort: number
+  readonly morePort: number
+  readonly dataDirectory: string
+  #output = ''
+  readonly #startedMs: number
+  #readyMs = 0
+
+  /** Resolves when the broker serves. If the directory holds the data of a broker, the new broker uses them. */
+  static async start(options: ApacheKafkaOptions): Promise<ApacheKafka> {
+    const { directory, settings = {}, jvm = SERVER_JVM, environment = {} } = options
+    const jars = await kafkaJars()
+    const ports = await freePorts()
+    const { advertisedPort = ports.port } = options
+    const more = options.moreListener === undefined ? '' : `,${options.moreListener}://127.0.0.1:${ports.morePort}`
+    const advertised = { 'advertised.listeners': `PLAINTEXT://127.0.0.1:${advertisedPort}${more}` }
+    const dataDirectory = join(directory, 'data')
+    const properties = join(directory, 'server.properties')
+    writeFileSync(
+      properties,
+      propertiesText({
+        ...singleNode(ports, dataDirectory, settings, more),
+        ...(options.controller === undefined ? {} : brokerAlone(ports, options.controller, more)),
+        ...advertised,
+        ...settings,
+      }),
+    )
+    if (!existsSync(join(dataDirectory, 'meta.properties'))) {
+      const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties]
+      await succeed('java', javaWords([TOOL_HEAP], jars, format))
+    }
+    const classPath = options.classes === undefined ? jars : `${options.classes}:${jars}`
+    const kafka = new ApacheKafka(javaWords(jvm, classPath, ['kafka.Kafka', properties]), {
+      ports,
+      dataDirectory,
+      advertisedPort,
+      environment,
+    })
+    await kafka.#untilReady()
+    return kafka
+  }
+
+  private constructor(words: readonly string[], places: Places) {
+    this.port = places.ports.port
+    this.controllerPort = places.ports.controllerPort
+    this.morePort = places.ports.morePort
+    this.advertisedPort = places.advertisedPort
+    this.dataDirectory = places.dataDirectory
+    this.#startedMs = performance.now()
+    const env = { ...process.env, ...places.environment }
+    this.#child = spawn('java', words, { stdio: ['ignore', 'pipe', 'pipe'], env })
+    // If a test fails before it disposes the broker, the process must not stay behind.
+    const end = (): void => void this.#child.kill('SIGKILL')
+    process.once('exit', end)
+    const keep = (chunk: Buffer): void => {
+      this.#output = (this.#output + chunk.toString()).slice(-OUTPUT_CHARS_MAX)
+    }
+    this.#child.stdout.on('data', keep)
+    this.#child.stderr.on('data', keep)
+    this.#child.on('error', (error) => {
+      this.#output += error.message
+      this.#exited.resolve()
+    })
+    this.#child.on('close', () => {
+      process.off('exit', end)
+      this.#exited.resolve()
+    })
+  }
+
+  get pid(): number {
+    return this.#child.pid!
+  }
+
+  /** HOST:PORT */
+  get bootstrap(): string {
+    return `${this.host}:${this.port}`
+  }
+
+  /** The time from the start of the process until it served. */
+  get readyMs(): number {
+    return this.#readyMs
+  }
+
+  get isRunning(): boolean {
+    return this.#child.pid !== undefined && this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** The end of the output on both streams. */
+  get output(): string {
+    return this.#output
+  }
+
+  signal(name: NodeJS.Signals): void {
+    this.#child.kill(name)
+  }
+
+  /** Asks the broker for a controlled shutdown and waits for its end. Kills the process if that takes too long. */
+  async stop(): Promise<void> {
+    // A process that is stopped by SIGSTOP handles a SIGTERM only after SIGCONT.
+    this.signal('SIGCONT')
+    this.signal('SIGTERM')
+    const guard = setTimeout(() => this.signal('SIGKILL'), STOP_MS_MAX)
+    await this.#exited.promise
+    clearTimeout(guard)
+  }
+
+  /** Kills the process. Unlike a power failure, this keeps the page cache. */
+  async kill(): Promise<void> {
+    this.signal('SIGKILL')
+    await this.#exited.promise
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.kill()
+  }
+
+  async #untilReady(): Promise<void> {
+    const isServing = await untilServing(this, () => this.isRunning)
+    this.#readyMs = performance.now() - this.#startedMs
+    if (isServing) return
+    await this.kill()
+    throw new Error(`Cannot start Apache Kafka:\n${this.#output}`)
+  }
+}
+
+interface Places {
+  readonly ports: Ports
+  readonly dataDirectory: string
+  readonly advertisedPort: number
+  readonly environment: Readonly<Record<string, string>>
+}
+
+interface Ports {
+  readonly port: number
+  readonly controllerPort: number
+  readonly morePort: number
+}
+
+function singleNode(
+  { port, controllerPort }: Ports,
+  data: string,
+  settings: Readonly<Record<string, string>>,
+  more = '',
+) {
+  const nodeId = settings['node.id'] ?? '1'
+  return {
+    'node.id': nodeId,
+    'process.roles': 'broker,controller',
+    'controller.quorum.voters': `${nodeId}@127.0.0.1:${controllerPort}`,
+    listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}${more}`,
+    'controller.listener.names': 'CONTROLLER',
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
+    'log.dirs': data,
+    'offsets.topic.replication.factor': '1',
+    'transaction.state.log.replication.factor': '1',
+    'transaction.state.log.min.isr': '1',
+    'share.coordinator.state.topic.replication.factor': '1',
+    'share.coordinator.state.topic.min.isr': '1',
+  }
+}
+
+function brokerAlone({ port }: Ports, controller: { readonly id: number; readonly port: number }, more: string) {
+  return {
+    'process.roles': 'broker',
+    'controller.quorum.voters': `${controller.id}@127.0.0.1:${controller.port}`,
+    listeners: `PLAINTEXT://127.0.0.1:${port}${more}`,
+  }
+}
+
+function propertiesText(settings: Readonly<Record<string, string>>): string {
+  return Object.entries(settings)
+    .map(([key, value]) => `${key}=${value}\n`)
+    .join('')
+}
+
+function javaWords(jvm: readonly string[], jars: string, rest: readonly string[]): string[] {
+  return [...jvm, '-cp', join(jars, '*'), ...rest]
+}
+
+async function cachedJars(): Promise<string> {
+  const cache = cacheDirectory()
+  const jars = join(cache, 'lib')
+  if (existsSync(jars)) return jars
+  mkdirSync(cache, { recursive: true })
+  const pom = join(cache, 'pom.xml')
+  writeFileSync(pom, POM)
+  const partial = join(cache, 'lib-partial')
+  const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`]
+  await succeed('mvn', args, { timeoutMs: FETCH_MS_MAX })
+  // The directory gets its final name when all files are in it.
+  renameSync(partial, jars)
+  return jars
+}
+
+function cacheDirectory(): string {
+  return join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'ottla', `kafka-${KAFKA_VERSION}`)
+}
+
+const dependency = (artifact: string) =>
+  `<dependency><groupId>org.apache.kafka</groupId><artifactId>${artifact}</artifactId><version>${KAFKA_VERSION}</version></dependency>`
+
+const POM = `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
+<groupId>ottla</groupId><artifactId>oracle</artifactId><version>1</version><packaging>pom</packaging>
+<dependencies>${dependency('kafka_2.13')}${dependency('kafka-tools')}</dependencies></project>
+`
+
+async function knowsItself(address: BrokerAddress, advertisedPort: number): Promise<boolean> {
+  try {
+    using connection = await RawConnection.open(address)
+    const header = { correlationId: 1, clientId: 'interop' }
+    connection.write(Buffer.concat(encodeRequest(Metadata, METADATA_VERSION, header, { topics: [] })))
+    const guard = setTimeout(() => connection[Symbol.dispose](), ANSWER_MS_MAX)
+    const frame = await connection.frame()
+    clearTimeout(guard)
+    if (frame === null) return false
+    const { brokers } = decodeResponse(Metadata, METADATA_VERSION, frame)
+    return brokers.some(({ port }) => port === advertisedPort)
+  } catch {
+    return false
+  }
+}
+
+async function sleep(ms: number): Promise<void> {
+  const { promise, resolve } = deferred<void>()
+  setTimeout(resolve, ms)
+  await promise
+}
+
+/** Kafka must know its ports before it starts. Both stay in use until both are known, so that they differ. */
+export async function freePorts(): Promise<Ports> {
+  const servers = [createServer(), createServer(), createServer()]
+  const [port, controllerPort, morePort] = await Promise.all(
+    servers.map(async (server) => {
+      const { promise, resolve } = deferred<void>()
+      server.listen(0, '127.0.0.1', resolve)
+      await promise
+      return (server.address() as { port: number }).port
+    }),
+  )
+  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
+  return { port: port!, controllerPort: controllerPort!, morePort: morePort! }
+}

@@ -1,0 +1,194 @@
+/**
+ * Owns one broker in its own process, started as users start it. The broker is ready when it has printed its `ready`
+ * line. Its log, the standard error stream, is kept as lines, so that tests can check what was logged.
+ */
+import { type ChildProcessByStdio, spawn } from 'node:child_process'
+import type { Readable } from 'node:stream'
+import { type Deferred, deferred } from '@ottla/base'
+import { OTTLA } from './processes.ts'
+
+export interface BrokerProcessOptions {
+  readonly dataDir: string
+  /** Default: 127.0.0.1:0, a free port. Null: the settings have the listeners. */
+  readonly listen?: string | null
+  /** More arguments: `--set name=value`, `--http HOST:PORT`, a file. */
+  readonly args?: readonly string[]
+  /** A command in front of the broker's command, such as strace. Signals then go to the process of that command. */
+  readonly wrapper?: readonly string[]
+  /** The `ottla` command to start the broker with. Default: that of this version. */
+  readonly ottla?: string
+}
+
+/** A broker that is not ready by then hangs. This is a guard, not a measurement. */
+const READY_MS_MAX = 30_000
+const LOG_LINES_MAX = 100_000
+const READY = /^ready kafka:\/\/(.+):(\d+)$/m
+
+/**
+ * Settings for all brokers of this version, as `log.journal=false`: an older one may not know them. What a test sets itself comes later, and so
+ * wins.
+ */
+const SETTINGS = (process.env['OTTLA_SET'] ?? '').split(' ').flatMap((one) => (one === '' ? [] : ['--set', one]))
+
+/** The broker ended before it was ready. */
+export class NotReadyError extends Error {
+  readonly exitCode: number | null
+  readonly errors: string
+
+  constructor(exitCode: number | null, errors: string) {
+    super(`Cannot use the broker: it ended with exit code ${exitCode} before it was ready\n${errors}`)
+    this.exitCode = exitCode
+    this.errors = errors
+  }
+}
+
+export interface Exit {
+  readonly exitCode: number | null
+  readonly signal: NodeJS.Signals | null
+}
+
+export class BrokerProcess implements AsyncDisposable {
+  readonly #child: ChildProcessByStdio<null, Readable, Readable>
+  readonly #exited: Promise<Exit>
+  readonly #ready: Deferred<{ host: string; port: number }>
+  readonly #logWaiters = new Set<() => void>()
+  #output = ''
+  #log = ''
+  #address = { host: '', port: 0 }
+
+  /** Resolves when the broker is ready. Rejects with NotReadyError. */
+  static async start(options: BrokerProcessOptions): Promise<BrokerProcess> {
+    const broker = BrokerProcess.launch(options)
+    await broker.ready()
+    return broker
+  }
+
+  /** Starts the process, and does not wait until the broker is ready. */
+  static launch(options: BrokerProcessOptions): BrokerProcess {
+    const { dataDir, listen = '127.0.0.1:0', args = [], wrapper = [], ottla = OTTLA } = options
+    const place = listen === null ? [] : ['--listen', listen]
+    const settings = ottla === OTTLA ? SETTINGS : []
+    return BrokerProcess.of([...wrapper, ottla, 'start', '--data', dataDir, ...place, ...settings, ...args])
+  }
+
+  /** As `launch`, but with the whole command line. */
+  static of([command, ...args]: readonly string[]): BrokerProcess {
+    return new BrokerProcess(command!, args)
+  }
+
+  private constructor(command: string, args: readonly string[]) {
+    this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    // If a test fails before it disposes the broker, the process must not stay behind.
+    const end = (): void => void this.#child.kill('SIGKILL')
+    process.once('exit', end)
+    this.#ready = deferred()
+    const exited = deferred<Exit>()
+    this.#exited = exited.promise
+    this.#child.stdout.on('data', (chunk: Buffer) => this.#takeOutput(chunk.toString()))
+    this.#child.stderr.on('data', (chunk: Buffer) => this.#takeLog(chunk.toString()))
+    this.#child.on('error', (error) => this.#ready.reject(error))
+    this.#child.on('close', (exitCode, signal) => {
+      process.off('exit', end)
+      this.#ready.reject(new NotReadyError(exitCode, this.#log))
+      exited.resolve({ exitCode, signal })
+    })
+    // If no caller waits for readiness, a rejection must not end the process of the test.
+    this.#ready.promise.catch(() => {})
+  }
+
+  async ready(): Promise<void> {
+    const guard = setTimeout(() => {
+      this.#ready.reject(new Error(`Cannot use the broker: not ready in ${READY_MS_MAX} ms\n${this.#log}`))
+      this.#child.kill('SIGKILL')
+    }, READY_MS_MAX)
+    try {
+      this.#address = await this.#ready.promise
+    } finally {
+      clearTimeout(guard)
+    }
+  }
+
+  get pid(): number {
+    return this.#child.pid!
+  }
+
+  get host(): string {
+    return this.#address.host
+  }
+
+  get port(): number {
+    return this.#address.port
+  }
+
+  get bootstrap(): string {
+    return `${this.host}:${this.port}`
+  }
+
+  /** The endpoint with the metrics and the console, if the arguments have `--http`. */
+  get httpUrl(): string {
+    return /^admin (\S+)$/m.exec(this.#output)![1]!
+  }
+
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** Resolves when the process has ended, by itself or by a signal. */
+  get exited(): Promise<Exit> {
+    return this.#exited
+  }
+
+  /** Everything that the broker has written to standard output. */
+  get output(): string {
+    return this.#output
+  }
+
+  /** The whole lines of the log so far. */
+  get logLines(): string[] {
+    return this.#log.split('\n').slice(0, -1)
+  }
+
+  /** Resolves with the log lines after the first `from` lines, when there are at least `count` of them. */
+  async logLinesFrom(from: number, count: number): Promise<string[]> {
+    while (this.logLines.length < from + count) {
+      if (!this.isRunning) throw new Error(`The broker ended, its log was:\n${this.#log}`)
+      const more = deferred<void>()
+      this.#logWaiters.add(more.resolve)
+      await more.promise
+      this.#logWaiters.delete(more.resolve)
+    }
+    return this.logLines.slice(from)
+  }
+
+  signal(name: NodeJS.Signals): void {
+    this.#child.kill(name)
+  }
+
+  /** Asks the broker to stop and waits for its end. */
+  async stop(): Promise<Exit> {
+    this.#child.kill('SIGTERM')
+    return await this.#exited
+  }
+
+  /** Kills the process. Unlike a power failure, this keeps the page cache. */
+  async kill(): Promise<Exit> {
+    this.#child.kill('SIGKILL')
+    return await this.#exited
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.kill()
+  }
+
+  #takeOutput(text: string): void {
+    this.#output += text
+    const match = READY.exec(this.#output)
+    if (match !== null) this.#ready.resolve({ host: match[1]!, port: Number(match[2]) })
+  }
+
+  #takeLog(text: string): void {
+    this.#log += text
+    if (this.#log.length > LOG_LINES_MAX * 100) this.#log = this.#log.slice(-LOG_LINES_MAX * 50)
+    for (const wake of [...this.#logWaiters]) wake()
+  }
+}

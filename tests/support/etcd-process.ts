@@ -1,0 +1,238 @@
+/**
+ * Processes of etcd: a single member or a cluster. Each member has its own data directory and free ports. Elections are
+ * short, so that tests need not wait for them.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
+import { cpSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { deferred } from '@ottla/base'
+import { waitUntil } from '../compat/groups/wait-until.ts'
+import type { CertifiedKey } from './certificates.ts'
+import { TempDirectory } from './temp-directory.ts'
+
+const HEARTBEAT_MS = 20
+const ELECTION_MS = 200
+const ERRORS_CHARS_MAX = 100_000
+const PORT_MIN = 10_000
+/** On Linux. Other systems begin higher. */
+const EPHEMERAL_PORT_MIN = 32_768
+/** etcd's default ports, for a member that has its own host. */
+const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
+
+export interface MemberOptions {
+  /** More arguments for etcd. If an option is there several times, the last one counts. */
+  readonly args?: readonly string[]
+  /**
+   * The certificate for TLS, and the authority that must have signed the certificates of clients. TLS has its own port.
+   */
+  readonly tls?: CertifiedKey & { readonly ca: string }
+}
+
+/** The host of a member, if it is not 127.0.0.1. */
+export interface MemberHost {
+  readonly address: string
+  /** The command that runs other commands on that host. */
+  readonly wrapper: readonly string[]
+}
+
+interface Place extends MemberHost {
+  readonly name: string
+  readonly clientPort: number
+  readonly peerPort: number
+  /** The port for clients with TLS. */
+  readonly securePort: number
+}
+
+export class EtcdMember implements AsyncDisposable {
+  readonly #place: Place
+  readonly #directory: TempDirectory
+  readonly #args: readonly string[]
+  #child: ChildProcess | null = null
+  #exited: Promise<void> = Promise.resolve()
+  #errors = ''
+
+  constructor(place: Place, args: readonly string[]) {
+    this.#place = place
+    this.#directory = new TempDirectory('etcd')
+    this.#args = args
+  }
+
+  /** Starts a cluster of one member. Resolves when it serves. */
+  static async start(options: MemberOptions = {}): Promise<EtcdMember> {
+    const { members } = await startEtcd(1, options)
+    return members[0]!
+  }
+
+  /** HOST:PORT for clients. */
+  get address(): string {
+    return `${this.#place.address}:${this.#place.clientPort}`
+  }
+
+  /** HOST:PORT for clients with TLS. */
+  get secureAddress(): string {
+    return `${this.#place.address}:${this.#place.securePort}`
+  }
+
+  get port(): number {
+    return this.#place.clientPort
+  }
+
+  get pid(): number {
+    return this.#child!.pid!
+  }
+
+  get dataDirectory(): string {
+    return this.#directory.path
+  }
+
+  /** Starts the process. After a kill it uses the old data. */
+  launch(): void {
+    const [command, ...args] = [...this.#place.wrapper, 'etcd', ...addresses(this.#place)]
+    const child = spawn(command!, [...args, '--data-dir', this.#directory.path, ...this.#args], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    const end = (): void => void child.kill('SIGKILL')
+    process.once('exit', end)
+    const exited = deferred<void>()
+    child.on('error', exited.reject)
+    child.stderr.on('data', (chunk: Buffer) => {
+      this.#errors = (this.#errors + chunk.toString()).slice(-ERRORS_CHARS_MAX)
+    })
+    child.on('close', () => {
+      process.off('exit', end)
+      exited.resolve()
+    })
+    this.#exited = exited.promise
+    this.#child = child
+  }
+
+  /** Resolves when the member answers and its cluster has a leader. */
+  async serves(): Promise<void> {
+    await waitUntil(`etcd at ${this.address} to serve`, async () => {
+      if (this.#child?.exitCode !== null) throw new Error(`etcd has ended: ${this.#errors}`)
+      return (await isHealthy(this.address)) ? { found: true } : { missing: 'it does not' }
+    })
+  }
+
+  pause(): void {
+    this.#child?.kill('SIGSTOP')
+  }
+
+  resume(): void {
+    this.#child?.kill('SIGCONT')
+  }
+
+  /** Kills the process. Its data stay. */
+  async kill(): Promise<void> {
+    this.#child?.kill('SIGKILL')
+    await this.#exited
+  }
+
+  async restart(): Promise<void> {
+    await this.kill()
+    this.launch()
+    await this.serves()
+  }
+
+  /** Starts another etcd with a copy of the present data, as after a restore from a backup. */
+  async copy(): Promise<EtcdMember> {
+    const [clientPort, peerPort, securePort] = await freePorts(3)
+    const ports = { clientPort: clientPort!, peerPort: peerPort!, securePort: securePort! }
+    const copy = new EtcdMember({ ...this.#place, ...ports }, this.#args)
+    await this.kill()
+    cpSync(this.dataDirectory, copy.dataDirectory, { recursive: true })
+    for (const member of [this, copy]) member.launch()
+    await Promise.all([this.serves(), copy.serves()])
+    return copy
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.kill()
+    this.#directory[Symbol.dispose]()
+  }
+}
+
+export interface EtcdCluster extends AsyncDisposable {
+  readonly members: readonly EtcdMember[]
+}
+
+export async function startEtcd(count: number, options: MemberOptions = {}): Promise<EtcdCluster> {
+  const ports = await freePorts(3 * count)
+  const local = { address: '127.0.0.1', wrapper: [] }
+  const places = Array.from({ length: count }, (_, i) => ({
+    ...local,
+    name: `m${i}`,
+    clientPort: ports[3 * i]!,
+    peerPort: ports[3 * i + 1]!,
+    securePort: ports[3 * i + 2]!,
+  }))
+  return await startMembers(places, options)
+}
+
+/** Starts one member on each host, at etcd's default ports. */
+export async function startEtcdOn(hosts: readonly MemberHost[], options: MemberOptions = {}): Promise<EtcdCluster> {
+  const places = hosts.map((host, i) => ({ ...host, name: `m${i}`, ...ETCD_PORTS }))
+  return await startMembers(places, options)
+}
+
+async function startMembers(places: readonly Place[], { args = [], tls }: MemberOptions): Promise<EtcdCluster> {
+  const all = places.map(({ name, address, peerPort }) => `${name}=http://${address}:${peerPort}`).join(',')
+  const timing = ['--heartbeat-interval', `${HEARTBEAT_MS}`, '--election-timeout', `${ELECTION_MS}`]
+  const words = ['--initial-cluster', all, ...timing, '--log-level', 'error', ...args]
+  const members = places.map((place) => new EtcdMember(place, [...words, ...(tls ? secureWords(place, tls) : [])]))
+  for (const member of members) member.launch()
+  const dispose = async () => void (await Promise.all(members.map((member) => member[Symbol.asyncDispose]())))
+  try {
+    await Promise.all(members.map((member) => member.serves()))
+  } catch (error) {
+    await dispose()
+    throw error
+  }
+  return { members, [Symbol.asyncDispose]: dispose }
+}
+
+function addresses({ name, address, clientPort, peerPort }: Place): string[] {
+  const [client, peer] = [`http://${address}:${clientPort}`, `http://${address}:${peerPort}`]
+  return [
+    ...['--name', name, '--listen-client-urls', client, '--advertise-client-urls', client],
+    ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+  ]
+}
+
+/** The port without TLS stays open, to check whether the member serves. */
+function secureWords({ address, clientPort, securePort }: Place, tls: Required<MemberOptions>['tls']): string[] {
+  const urls = `http://${address}:${clientPort},https://${address}:${securePort}`
+  const files = ['--cert-file', tls.cert, '--key-file', tls.key, '--trusted-ca-file', tls.ca]
+  return ['--listen-client-urls', urls, '--client-cert-auth', ...files]
+}
+
+async function isHealthy(address: string): Promise<boolean> {
+  try {
+    const answer = await fetch(`http://${address}/health`)
+    return ((await answer.json()) as { health?: unknown }).health === 'true'
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Ports for a server that cannot listen on port 0. They lie below the range from which the system assigns ports, so no listener or
+ * connection of another test gets one of them before the server has started, or while it restarts.
+ */
+export async function freePorts(count: number): Promise<number[]> {
+  const ports = new Set<number>()
+  while (ports.size < count) {
+    const port = randomInt(PORT_MIN, EPHEMERAL_PORT_MIN)
+    if (await isFree(port)) ports.add(port)
+  }
+  return [...ports]
+}
+
+async function isFree(port: number): Promise<boolean> {
+  const { promise, resolve, reject } = deferred<boolean>()
+  const server = createServer()
+  server.once('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(false) : reject(error)))
+  server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)))
+  return await promise
+}

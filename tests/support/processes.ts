@@ -1,0 +1,109 @@
+/** Runs foreign programs to their end, and keeps their output. broker-process.ts has the brokers, which run longer. */
+import { spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { deferred } from '@ottla/base'
+
+export const REPOSITORY = new URL('../../', import.meta.url).pathname
+
+/** The command that runs the source files. */
+export const OTTLA_OF_SOURCES = `${REPOSITORY}packages/cli/bin/ottla`
+/** The command that `npm run build` makes. */
+export const BUILT_OTTLA = `${REPOSITORY}dist/ottla.cjs`
+/** The command under test. `npm test` chooses the one that it has built: it starts a broker with a third of the CPU time. */
+export const OTTLA = process.env['OTTLA'] ?? OTTLA_OF_SOURCES
+/** Runs a TypeScript file on the Node of this repository. */
+export const NODE26 = `${REPOSITORY}scripts/node26`
+/** Debian's Python. Other interpreters do not find the package python3-confluent-kafka. */
+export const PYTHON = '/usr/bin/python3'
+
+/** A program that has not ended by then hangs. This is a guard, not a measurement. */
+const RUN_MS_MAX = 120_000
+/** The output that is kept in memory, for each of the two streams. */
+const OUTPUT_BYTES_MAX = 256 * 1024 * 1024
+
+/** In `/proc/PID/stat`. */
+const TICKS_PER_SECOND = 100
+
+export interface RunOptions {
+  readonly input?: string
+  readonly cwd?: string
+  readonly env?: { readonly [name: string]: string }
+  readonly timeoutMs?: number
+}
+
+export interface Finished {
+  readonly exitCode: number | null
+  readonly signal: NodeJS.Signals | null
+  readonly output: Buffer
+  readonly errors: string
+}
+
+/** Runs a program to its end. Rejects only if the program cannot be started. */
+export async function run(command: string, args: readonly string[], options: RunOptions = {}): Promise<Finished> {
+  const { promise, resolve, reject } = deferred<Finished>()
+  const child = spawn(command, args, {
+    cwd: options.cwd,
+    env: { ...process.env, ...options.env },
+    stdio: ['pipe', 'pipe', 'pipe'],
+    timeout: options.timeoutMs ?? RUN_MS_MAX,
+    killSignal: 'SIGKILL',
+  })
+  const output = new Capture(child)
+  const errors = new Capture(child)
+  child.stdout.on('data', output.take)
+  child.stderr.on('data', errors.take)
+  // A program that reads no input may end before the input is written.
+  child.stdin.on('error', () => {}).end(options.input ?? '')
+  child.on('error', reject)
+  child.on('close', (exitCode, signal) => {
+    resolve({ exitCode, signal, output: output.bytes(), errors: errors.bytes().toString() })
+  })
+  return await promise
+}
+
+/** As `run`, but throws, with the program's output, if the exit code is not 0. */
+export async function succeed(command: string, args: readonly string[], options: RunOptions = {}): Promise<Finished> {
+  const finished = await run(command, args, options)
+  if (finished.exitCode === 0) return finished
+  const how = finished.signal ?? `exit code ${finished.exitCode}`
+  throw new Error(`Cannot go on: "${command} ${args.join(' ')}" ended with ${how}\n${finished.errors}`)
+}
+
+/** The largest resident memory of a process so far, in bytes. Linux only. */
+export function peakResidentBytes(pid: number): number {
+  return statusBytes(pid, 'VmHWM')
+}
+
+/** The processor time that the process has taken so far. Linux only. */
+export function cpuSecondsOf(pid: number): number {
+  const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+}
+
+function statusBytes(pid: number, field: string): number {
+  const match = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+  if (match === null) throw new Error(`Cannot find ${field} of process ${pid}`)
+  return Number(match[1]) * 1024
+}
+
+/** Keeps the output of one stream. Beyond a limit it ends the program. */
+class Capture {
+  readonly #chunks: Buffer[] = []
+  readonly #child: { kill(signal: NodeJS.Signals): boolean }
+  #size = 0
+
+  constructor(child: { kill(signal: NodeJS.Signals): boolean }) {
+    this.#child = child
+  }
+
+  readonly take = (chunk: Buffer): void => {
+    this.#size += chunk.length
+    if (this.#size > OUTPUT_BYTES_MAX) this.#child.kill('SIGKILL')
+    else this.#chunks.push(chunk)
+  }
+
+  bytes(): Buffer {
+    return Buffer.concat(this.#chunks)
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * A TCP connection that sends any bytes, as a hostile or broken client does. Frames of the broker wait in memory until
+ * the test asks for them, unless the test has told the connection not to read.
+ */
+import { connect, type Socket } from 'node:net'
+import { type Deferred, deferred } from '@ottla/base'
+import { FrameReader } from '@ottla/client/testing/internals.ts'
+import type { BrokerAddress } from './cluster.ts'
+
+const FRAME_BYTES_MAX = 256 * 1024 * 1024
+
+export class RawConnection implements Disposable {
+  readonly #socket: Socket
+  readonly #frames: Buffer[] = []
+  readonly #closed = deferred<void>()
+  #isClosed = false
+  #news: Deferred<void> = deferred()
+
+  /** `localAddress`: the address from which the client comes. */
+  static async open({ host, port }: BrokerAddress, localAddress?: string): Promise<RawConnection> {
+    const socket = connect({ host, port, noDelay: true, ...(localAddress !== undefined && { localAddress }) })
+    const { promise, resolve, reject } = deferred<void>()
+    socket.once('connect', resolve).once('error', reject)
+    await promise
+    return new RawConnection(socket)
+  }
+
+  private constructor(socket: Socket) {
+    this.#socket = socket
+    const reader = new FrameReader({ bytesMax: FRAME_BYTES_MAX, onFrame: (frame) => this.#take(frame) })
+    socket.on('data', (bytes: Buffer) => reader.push(bytes))
+    // The broker may close a connection with a reset.
+    socket.on('error', () => {})
+    socket.on('close', () => this.#end())
+  }
+
+  /** The broker sees this port as the client's port. */
+  get localPort(): number {
+    return this.#socket.localPort ?? 0
+  }
+
+  /** Resolves when the broker has closed the connection. */
+  get closed(): Promise<void> {
+    return this.#closed.promise
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** Bytes that the operating system has not taken yet, because the broker reads more slowly than the test sends. */
+  get bufferedBytes(): number {
+    return this.#socket.writableLength
+  }
+
+  /** From now on, what the broker sends stays in the kernel. */
+  stopReading(): void {
+    this.#socket.pause()
+  }
+
+  write(bytes: Uint8Array): void {
+    this.#socket.write(bytes)
+  }
+
+  /** The next frame without its size; null when the broker has closed the connection. */
+  async frame(): Promise<Buffer | null> {
+    while (this.#frames.length === 0 && !this.#isClosed) await this.#news.promise
+    return this.#frames.shift() ?? null
+  }
+
+  /** Closes the sending side, as a client does that ends normally. */
+  end(): void {
+    this.#socket.end()
+  }
+
+  [Symbol.dispose](): void {
+    this.#socket.destroy()
+  }
+
+  #take(frame: Buffer): void {
+    this.#frames.push(frame)
+    this.#wake()
+  }
+
+  #end(): void {
+    this.#isClosed = true
+    this.#closed.resolve()
+    this.#wake()
+  }
+
+  #wake(): void {
+    const { resolve } = this.#news
+    this.#news = deferred()
+    resolve()
+  }
+}

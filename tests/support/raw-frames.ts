@@ -1,0 +1,31 @@
+/** Builds frames by hand, valid and invalid, for clients that break the rules. */
+import { Writer } from '@ottla/protocol'
+
+export const HEADER = { correlationId: 1, clientId: 'hostile' }
+
+export function int32(value: number): Buffer {
+  const bytes = Buffer.alloc(4)
+  bytes.writeInt32BE(value)
+  return bytes
+}
+
+/** The size as int32, then the body. */
+export function framed(body: Buffer): Buffer {
+  return Buffer.concat([int32(body.length), body])
+}
+
+/** The header of a request (version 1), without a body. */
+export function headerBytes({ key, version }: { key: number; version: number }): Buffer {
+  const writer = new Writer()
+  writer.int16(key)
+  writer.int16(version)
+  writer.int32(HEADER.correlationId)
+  writer.classicNullableString(HEADER.clientId)
+  return writer.toBuffer()
+}
+
+/** The first half of an encoded request. The frame has the right size for this half. */
+export function halved(parts: readonly Buffer[]): Buffer {
+  const body = Buffer.concat(parts).subarray(4)
+  return framed(body.subarray(0, Math.floor(body.length / 2) + 4))
+}
