@@ -3,12 +3,13 @@
  * for each later request.
  */
 
+import { VERSION } from '@ottla/base'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { AuthenticationError, BrokenProtocolError, UnsupportedVersionError } from './errors.ts'
 
 export const CLIENT_SOFTWARE_NAME = 'ottla-client'
-export const CLIENT_SOFTWARE_VERSION = '0.1.0'
+export const CLIENT_SOFTWARE_VERSION = VERSION
 
 /** Version 5 adds only the ids of the cluster and the broker that the client expects, which this client does not send. */
 const VERSION_ASKED_FIRST = 4
