@@ -149,7 +149,8 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'links-guide',
     path: 'compat/links/guide.ts',
-    summary: 'Follows docs/moving.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
+    summary:
+      'Follows docs/operate/migration.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
     needs: [KAFKA, 'etcd', 'openssl'],
   },
   {

@@ -1,5 +1,5 @@
 /**
- * Writes the reference of the package, docs/reference/, from the declarations that its entry points export, and their comments:
+ * Writes the reference of the package, docs/reference/api/, from the declarations that its entry points export, and their comments:
  *
  *     npm run reference
  *
@@ -13,7 +13,7 @@ import { type Entry, EntryWriter } from './reference-entries.ts'
 import { Declarations, type Export } from './reference-exports.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
 
-const FOLDER = 'docs/reference'
+const FOLDER = 'docs/reference/api'
 
 interface Page {
   readonly file: string
@@ -30,42 +30,42 @@ const PAGES: readonly Page[] = [
   {
     file: 'client.md',
     title: 'Connections',
-    about: 'How to open and close them: [client.md](../client.md#open-and-close).',
+    about: 'How to open and close them: [client.md](../../develop/client.md#open-and-close).',
     module: 'ottla',
     holds: ['packages/'],
   },
   {
     file: 'producer.md',
     title: 'Producers',
-    about: 'How to use them: [client.md](../client.md#produce).',
+    about: 'How to use them: [client.md](../../develop/client.md#produce).',
     module: 'ottla',
     holds: ['packages/client/src/producer/'],
   },
   {
     file: 'consumer.md',
     title: 'Consumers',
-    about: 'How to use them: [client.md](../client.md#consume-in-a-group).',
+    about: 'How to use them: [client.md](../../develop/client.md#consume-in-a-group).',
     module: 'ottla',
     holds: ['packages/client/src/consumer/', 'packages/protocol/src/records/'],
   },
   {
     file: 'queues.md',
     title: 'Job queues',
-    about: 'How to use them: [queues.md](../queues.md).',
+    about: 'How to use them: [queues.md](../../develop/queues.md).',
     module: 'ottla',
     holds: ['packages/client/src/queue/'],
   },
   {
     file: 'values.md',
     title: 'Values with types',
-    about: 'How to use them: [client.md](../client.md#values-with-types).',
+    about: 'How to use them: [client.md](../../develop/client.md#values-with-types).',
     module: 'ottla',
     holds: ['packages/client/src/formats.ts', 'packages/client/src/typed-topic.ts'],
   },
   {
     file: 'registry.md',
     title: 'Schema registry',
-    about: 'How to use it: [client.md](../client.md#schemas-in-a-registry).',
+    about: 'How to use it: [client.md](../../develop/client.md#schemas-in-a-registry).',
     module: 'ottla/registry',
     holds: ['packages/client/src/registry/', 'packages/schemas/'],
   },
@@ -74,35 +74,36 @@ const PAGES: readonly Page[] = [
     title: 'Administration',
     about:
       'Each function takes a client first. `await kafka.admin()` has them without it: `admin.createTopics([…])`. ' +
-      'How to use them: [client.md](../client.md#administer).',
+      'How to use them: [client.md](../../develop/client.md#administer).',
     module: 'ottla',
     holds: ['packages/client/src/admin/', 'packages/client/src/offsets.ts', 'packages/protocol/src/'],
   },
   {
     file: 'errors.md',
     title: 'Errors',
-    about: 'What to do about the most frequent ones: [client.md](../client.md#errors).',
+    about: 'What to do about the most frequent ones: [client.md](../../develop/client.md#errors).',
     module: 'ottla',
     holds: ['packages/client/src/errors.ts', 'packages/protocol/src/errors.ts'],
   },
   {
     file: 'broker.md',
     title: 'Brokers',
-    about: 'Brokers in the process of a program. For tests see [testing.md](../testing.md).',
+    about: 'Brokers in the process of a program. For tests see [testing.md](../../develop/testing.md).',
     module: 'ottla/broker',
     holds: ['packages/broker/', 'packages/storage/', 'packages/metadata/'],
   },
   {
     file: 'testing.md',
     title: 'Test clusters',
-    about: 'A cluster that a test controls. How to use it: [testing.md](../testing.md#javascript-and-typescript).',
+    about:
+      'A cluster that a test controls. How to use it: [testing.md](../../develop/testing.md#javascript-and-typescript).',
     module: 'ottla/testing',
     holds: ['packages/testing/'],
   },
   {
     file: 'nestjs.md',
     title: 'NestJS',
-    about: 'The transport for microservices. How to use it: [nestjs.md](../nestjs.md).',
+    about: 'The transport for microservices. How to use it: [nestjs.md](../../develop/nestjs.md).',
     module: 'ottla/nestjs',
     holds: ['packages/nestjs/'],
   },

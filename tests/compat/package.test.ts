@@ -355,7 +355,7 @@ test('foreign clients use a broker that npx has started', needsKcat, async () =>
 })
 
 test('a program in TypeScript passes the strictest checks and runs, and the transaction of the manual passes them', async () => {
-  const manual = readFileSync(`${REPOSITORY}docs/client.md`, 'utf8')
+  const manual = readFileSync(`${REPOSITORY}docs/develop/client.md`, 'utf8')
   writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
   writeFileSync(user.of('program.ts'), PROGRAM)
   writeFileSync(user.of('common.cts'), LIBRARY)
@@ -438,7 +438,7 @@ test('who does not use NestJS installs nothing of it, and who does gets its tran
   writeFileSync(user.of('nest.mjs'), NEST_PROGRAM)
   const { output } = await succeed(process.execPath, ['nest.mjs'], { cwd: user.path })
   assert.equal(output.toString(), 'hello, Franz\n')
-  const [, service] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}docs/nestjs.md`, 'utf8'))!
+  const [, service] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}docs/develop/nestjs.md`, 'utf8'))!
   writeFileSync(user.of('app.module.ts'), 'export class AppModule {}')
   writeFileSync(user.of('service.ts'), service!)
   const strict = ['--strict', '--target', 'esnext', '--module', 'nodenext', '--skipLibCheck']

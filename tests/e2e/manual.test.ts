@@ -26,7 +26,7 @@ const OTHER_PROGRAMS = ['python', 'java', 'go']
 /** Commands, settings and output. */
 const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
 /** Its block quotes the broker's source. */
-const FOR_CONTRIBUTORS = 'docs/fault-tests.md'
+const FOR_CONTRIBUTORS = 'docs/internals/fault-testing.md'
 
 const RUN_MS_MAX = 60_000
 const FEED_INTERVAL_MS = 100
@@ -66,7 +66,7 @@ function withAddresses(code: string, { bootstrap }: TestCluster): string {
 async function writeProgram({ place, code }: CodeBlock, cluster: TestCluster): Promise<string> {
   const name = place.replaceAll(/\W/g, '-')
   writeFileSync(user.of(`${name}-context.js`), withAddresses(contextFor(code), cluster))
-  const program = `import { close as closeContext } from '../support${name}-context.js'; ${withAddresses(code, cluster)}`
+  const program = `import { close as closeContext } from './${name}-context.js'; ${withAddresses(code, cluster)}`
   writeFileSync(user.of(`${name}.ts`), `${program}\nawait closeContext()\n`)
   if (!/^\s*@\w+\(/m.test(code)) return `${name}.ts`
   // Node does not run decorators.

@@ -1,4 +1,4 @@
-/** The settings in docs/production.md. The steps of the page are tried by hand. */
+/** The settings in docs/operate/production.md. The steps of the page are tried by hand. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -6,7 +6,7 @@ import { parseProperties } from '@ottla/base'
 import { loadConfig } from '@ottla/broker/options'
 import { REPOSITORY } from '../support/processes.ts'
 
-const PAGE = readFileSync(`${REPOSITORY}docs/production.md`, 'utf8')
+const PAGE = readFileSync(`${REPOSITORY}docs/operate/production.md`, 'utf8')
 
 test('a broker accepts the settings of the page for production, and each has an effect', () => {
   const text = /```properties\n(node\.id=1\n[^`]*)```/.exec(PAGE)![1]!

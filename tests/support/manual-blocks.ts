@@ -1,4 +1,4 @@
-/** The code blocks of the manual: the README and the pages in docs/, without the reference, which has only signatures. */
+/** The code blocks of the manual: the README and the pages in docs/, without the API reference, which has only signatures. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { REPOSITORY } from './processes.ts'
 
@@ -11,7 +11,9 @@ export interface CodeBlock {
 }
 
 export function manualBlocks(): CodeBlock[] {
-  const docs = readdirSync(`${REPOSITORY}docs`).filter((name) => name.endsWith('.md'))
+  const docs = readdirSync(`${REPOSITORY}docs`, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md') && !name.startsWith('reference/api/'))
+    .toSorted()
   return ['README.md', ...docs.map((name) => `docs/${name}`)].flatMap((page) => {
     const text = readFileSync(`${REPOSITORY}${page}`, 'utf8')
     return Array.from(text.matchAll(/^ *```(\S*)\n(.*?)^ *```$/gms), ({ 1: language, 2: code, index }) => {

@@ -52,7 +52,7 @@ function brokerOptions(): Option[] {
   const client = new Option('-X, --client <name=value>', 'client setting; may be repeated').argParser(collect)
   const file = new Option(
     '--command-config <file>',
-    "a file with settings of Kafka's clients, for example for TLS (see docs/security.md)",
+    "a file with settings of Kafka's clients, for example for TLS (see docs/operate/security.md)",
   ).env('OTTLA_COMMAND_CONFIG')
   return [bootstrap, client, file]
 }

@@ -1,4 +1,4 @@
-/** Makes the values that programs get of decoded records. docs/client.md has the table of types. */
+/** Makes the values that programs get of decoded records. docs/develop/client.md has the table of types. */
 import { dateOf } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import { decimalText } from './decimal-text.ts'

@@ -1,4 +1,4 @@
-/** The loads from which a cluster run chooses: what each needs, and how it starts. docs/fault-tests.md lists what each checks. */
+/** The loads from which a cluster run chooses: what each needs, and how it starts. docs/internals/fault-testing.md lists what each checks. */
 
 import type { MemoryDisk } from '@ottla/base/disk'
 import { assignOffset, BatchBuilder, CODECS } from '@ottla/protocol/records'

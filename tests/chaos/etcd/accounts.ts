@@ -58,7 +58,7 @@ export class Operator implements Disposable {
   }
 
   /**
-   * Adds an account that may read and write the keys that start with the prefix and a `/`, as docs/etcd.md describes
+   * Adds an account that may read and write the keys that start with the prefix and a `/`, as docs/operate/etcd.md describes
    * it.
    */
   async addUserOf(prefix: string, account: Account = { user: 'ottla', password: 'o' }): Promise<Account> {

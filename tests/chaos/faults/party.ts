@@ -129,7 +129,7 @@ export class Party {
     })
   }
 
-  /** After an error the program goes on, as docs/client.md says. */
+  /** After an error the program goes on, as docs/develop/client.md says. */
   async #read({
     name,
     consumer,

@@ -2,7 +2,7 @@
  * Clusters on hosts made of network namespaces, under load while something is done to them:
  * `npm run interop -- hosts [--verbose] [SCENARIO …]`; a scenario is run when its name has one of the words in it.
  * Prints a table; exit code 1 where a promise was broken. Needs root, iproute2, iptables, etcd-server, kcat and
- * python3-confluent-kafka. See docs/clusters.md.
+ * python3-confluent-kafka. See docs/operate/clusters.md.
  */
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'

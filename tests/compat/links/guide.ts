@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/moving.md as they are printed: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
+ * Runs the commands of docs/operate/migration.md as they are printed: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
  * and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It starts without local state each time,
  * and half of the orders are paid only after the next move.
  *
@@ -31,7 +31,7 @@ const POLL_MS = 1000
 const WAIT_MS = 240_000
 const USERS = { link: 'link-secret', shop: 'shop-secret', [ADMIN.username]: ADMIN.password }
 
-const page = readFileSync(`${REPOSITORY}docs/moving.md`, 'utf8')
+const page = readFileSync(`${REPOSITORY}docs/operate/migration.md`, 'utf8')
 const blocks = Array.from(page.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block!)
 const shop = await jvmProgram('Shop', [])
 using directory = new TempDirectory('guide')

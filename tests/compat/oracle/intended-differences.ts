@@ -1,11 +1,11 @@
 /**
- * The intended differences from Apache Kafka. docs/differences.md explains each under its `reason`. The test fails if
+ * The intended differences from Apache Kafka. docs/reference/kafka-differences.md explains each under its `reason`. The test fails if
  * it finds a difference that is not here, and if an entry here no longer occurs.
  */
 import type { Difference } from './compare.ts'
 
 export interface KeptDifference {
-  /** The title of a chapter of docs/differences.md. */
+  /** The title of a chapter of docs/reference/kafka-differences.md. */
   readonly reason: string
   /** Default: all APIs. */
   readonly api?: string

@@ -20,7 +20,7 @@ import { SCENARIOS, versionsOf } from './scenarios/index.ts'
 import { isInTable } from './scenarios/rights.ts'
 import { type ServedVersions, servedByBoth, versionsAsked } from './version-coverage.ts'
 
-const DIFFERENCES = new URL('../../../docs/differences.md', import.meta.url)
+const DIFFERENCES = new URL('../../../docs/reference/kafka-differences.md', import.meta.url)
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
 /** On a single broker, Kafka would unregister the broker that gets the request. */
 const CANNOT_BE_ASKED = ['UnregisterBroker v0 well']
@@ -111,7 +111,7 @@ describe('what is known about the oracle', () => {
     assert.deepEqual(others, [])
   })
 
-  test('each kept difference has its reason in docs/differences.md', () => {
+  test('each kept difference has its reason in docs/reference/kafka-differences.md', () => {
     const chapters = [...readFileSync(DIFFERENCES, 'utf8').matchAll(/^### (.*)$/gm)].map(([, title]) => title)
     const reasons = new Set(KEPT_DIFFERENCES.map(({ reason }) => reason))
     assert.deepEqual(

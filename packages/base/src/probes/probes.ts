@@ -2,7 +2,7 @@
  * The port through which the simulator observes and steers the inside of a broker. A production broker has no such port, so a call site
  * (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
  *
- * Each area has a table of its probes in this folder. docs/fault-tests.md explains how the search uses them.
+ * Each area has a table of its probes in this folder. docs/internals/fault-testing.md explains how the search uses them.
  */
 import type { CORE_PROBES } from './core-probes.ts'
 import type { REMOTE_PROBES } from './remote-probes.ts'

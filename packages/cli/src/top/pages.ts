@@ -272,7 +272,7 @@ const OFFSET_COLUMNS: readonly Column[] = [
   { title: 'MEMBER', width: 40, isTight: true },
 ]
 
-/** docs/console.md has the same words. */
+/** docs/operate/console.md has the same words. */
 const VERDICTS: Readonly<Record<Verdict, string>> = {
   fine: 'Fine: it keeps up.',
   'catching-up': 'Catching up: it is behind, and its lag shrinks.',

@@ -1,4 +1,4 @@
-/** One worker process, written as docs/client.md teaches it: `forEach` with a handler, and for a graceful stop abort, wait and close. */
+/** One worker process, written as docs/develop/client.md teaches it: `forEach` with a handler, and for a graceful stop abort, wait and close. */
 import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'

@@ -22,7 +22,7 @@ import type { TopicLoad } from './topic-load.ts'
 const COPY_AGE_MS_MAX = 3000
 const COPY_PAUSE_MS_MAX = 1000
 const COPY_POLL_MS = 250
-/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/storage.md). The copy ends before that. */
+/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/operate/storage.md). The copy ends before that. */
 const COPY_MARGIN_MS = 3 * COPY_POLL_MS
 const COPY_REQUEST = { timeoutMs: 2000 }
 
@@ -135,7 +135,7 @@ export class Disasters {
     )
   }
 
-  /** The machine is unreachable except from the bucket, and an empty one gets its `node.id` (docs/production.md). */
+  /** The machine is unreachable except from the bucket, and an empty one gets its `node.id` (docs/operate/production.md). */
   #replaceProcess(id: number): void {
     const { cluster, start, later, atTheEnd } = this.#host
     if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return

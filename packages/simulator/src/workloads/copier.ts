@@ -1,6 +1,6 @@
 /**
  * One program that reads as a member of a group and sends a copy of each record, in transactions that commit the group's offsets
- * too. This is the loop of docs/client.md. After an error the program calls it again, whatever the error was, until it leaves, dies,
+ * too. This is the loop of docs/develop/client.md. After an error the program calls it again, whatever the error was, until it leaves, dies,
  * or its producer is fenced.
  */
 import type { Random } from '@ottla/base'

@@ -38,7 +38,7 @@ export async function checkAccess(
 
 /** Compaction needs the role root from etcd 3.4.42, 3.5.28, 3.6.9 and 3.7 on. */
 export const CANNOT_COMPACT =
-  'etcd does not let this account compact its history, which takes the role root, and will run full: set --auto-compaction-mode and --auto-compaction-retention there, and leave compact=true out of metadata.store: see docs/etcd.md'
+  'etcd does not let this account compact its history, which takes the role root, and will run full: set --auto-compaction-mode and --auto-compaction-retention there, and leave compact=true out of metadata.store: see docs/operate/etcd.md'
 
 /** Null if only an administrator may read it: in later patch releases of 3.4 and 3.5, and in early ones of 3.6. */
 async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | null> {

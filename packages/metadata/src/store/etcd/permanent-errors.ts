@@ -14,19 +14,19 @@ const NOTHING_CHANGES = 'no topic, setting or broker can be changed until'
 
 /** etcd's database has reached its quota. */
 const NO_SPACE: AlarmTexts = {
-  begun: `etcd is out of space (alarm NOSPACE): ${NOTHING_CHANGES} it is compacted and defragmented and the alarm is cleared: see docs/etcd.md`,
+  begun: `etcd is out of space (alarm NOSPACE): ${NOTHING_CHANGES} it is compacted and defragmented and the alarm is cleared: see docs/operate/etcd.md`,
   over: 'etcd has space again',
 }
 
 /** The members of etcd have different data. */
 const CORRUPT: AlarmTexts = {
-  begun: `etcd has found its data damaged (alarm CORRUPT): ${NOTHING_CHANGES} the member at fault is replaced and the alarm is cleared: see docs/etcd.md`,
+  begun: `etcd has found its data damaged (alarm CORRUPT): ${NOTHING_CHANGES} the member at fault is replaced and the alarm is cleared: see docs/operate/etcd.md`,
   over: 'etcd takes its data for whole again',
 }
 
 /** Accounts were switched on or changed while the broker was running. */
 const LOCKED_OUT: AlarmTexts = {
-  begun: `etcd refuses this broker's account: ${NOTHING_CHANGES} it is let in, or this broker is started with one that is: see docs/etcd.md`,
+  begun: `etcd refuses this broker's account: ${NOTHING_CHANGES} it is let in, or this broker is started with one that is: see docs/operate/etcd.md`,
   over: "etcd lets this broker's account in again",
 }
 

@@ -171,7 +171,7 @@ export class Revisions {
   #wentBack(found: string, known: number): StoreBroken {
     return new StoreBroken(
       `Cannot go on: etcd at ${this.#options.endpoints} went back in time: this broker has seen revision ${known}, etcd ${found}. ` +
-        'Was it put back from a backup? See docs/etcd.md before starting brokers again',
+        'Was it put back from a backup? See docs/operate/etcd.md before starting brokers again',
     )
   }
 }
