@@ -3,21 +3,24 @@
  * new directory; and from its files, by recovery.
  */
 import { dirname } from 'node:path'
-import { failedSyncOffset } from './files/failed-sync-file.ts'
-import { fileNamesIn } from './files/file-names.ts'
+import type { Disk, SyncQueue } from '@ottla/base/disk'
+import { failedSyncOffset, syncOrNote } from './files/failed-sync-file.ts'
+import { FAILED_SYNC_SUFFIX, fileNamesIn, offsetInName } from './files/file-names.ts'
 import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import type { LogOptions } from './log-options.ts'
 import { ProducerSnapshots } from './producers/producer-snapshots.ts'
 import { ProducerStates } from './producers/producer-state.ts'
-import { rewriteFrom } from './recovery/failed-syncs.ts'
 import { finishInterruptedOperations } from './recovery/interrupted-operations.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
 import { tracesIn } from './recovery/missing-segments.ts'
 import { recoverLog } from './recovery/recovery.ts'
 import { LogFiles } from './segment/log-files.ts'
 import { Segment } from './segment/segment.ts'
+import type { LogSettings } from './settings.ts'
+
+const REWRITE_BYTES_MAX = 1024 * 1024
 
 export interface OpenedLog {
   readonly logFiles: LogFiles
@@ -139,4 +142,55 @@ async function recover(
 
 function syncParent({ syncs, directory }: LogOptions): Promise<void> {
   return syncs.syncNames(dirname(directory))
+}
+
+interface RewriteOptions {
+  readonly disk: Disk
+  readonly directory: string
+  /** The names of the files in the directory. */
+  readonly names: readonly string[]
+  readonly syncs: SyncQueue
+  /** All batches below it were durable before the failure. */
+  readonly offset: number
+  readonly settings: LogSettings
+}
+
+/**
+ * Writes and fsyncs the batches of the recovered segments again, unchanged, from `offset` on: files/failed-sync-file.ts says why a failed
+ * fsync needs that. Closes the segments on a DiskError.
+ */
+async function rewriteFrom(segments: readonly Segment[], options: RewriteOptions): Promise<void> {
+  const { offset, disk, directory, names, syncs } = options
+  try {
+    for (const [index, segment] of segments.entries()) {
+      const next = segments[index + 1]
+      if (next === undefined || next.baseOffset > offset) await rewriteSegment(segment, options)
+    }
+    for (const name of names) if (offsetInName(name, FAILED_SYNC_SUFFIX) !== null) disk.remove(`${directory}/${name}`)
+    await syncs.syncNames(directory)
+  } catch (error) {
+    for (const segment of segments) segment.close()
+    throw error
+  }
+}
+
+async function rewriteSegment(segment: Segment, options: RewriteOptions): Promise<void> {
+  const { offset, settings } = options
+  segment.pin()
+  try {
+    await segment.load(settings.indexIntervalBytes)
+    for (let position = segment.offsetIndex.lookup(offset); position < segment.bytes; )
+      position += await rewritePiece(segment, position)
+    await syncOrNote(segment.file, options)
+  } finally {
+    segment.unpin()
+  }
+}
+
+async function rewritePiece({ file, bytes }: Segment, position: number): Promise<number> {
+  const piece = Buffer.allocUnsafe(Math.min(REWRITE_BYTES_MAX, bytes - position))
+  const read = await file.read(piece, position)
+  file.write(piece.subarray(0, read), position)
+  // The file is shorter than expected. The next reader of these bytes reports that.
+  return read === 0 ? bytes - position : read
 }

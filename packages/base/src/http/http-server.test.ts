@@ -6,8 +6,7 @@ import { test } from 'node:test'
 import { aborted, deferred } from '../deferred.ts'
 import { selfSigned, testServerTls } from '../testing/certificates.ts'
 import { FakeTime } from '../testing/fake-time.ts'
-import { type HttpAnswer, type HttpHandler, HttpServer, WAITING_REQUESTS_MAX } from './http-server.ts'
-import { STANDSTILL_MS } from './http-server-answer.ts'
+import { type HttpAnswer, type HttpHandler, HttpServer, STANDSTILL_MS, WAITING_REQUESTS_MAX } from './http-server.ts'
 import { isTooSlow } from './http-server-body.ts'
 
 const text = (body: HttpAnswer['body'], status = 200): HttpAnswer => ({ status, contentType: 'text/plain', body })

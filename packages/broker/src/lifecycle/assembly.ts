@@ -5,7 +5,6 @@
  * Some parts need each other. The part that is made first gets a function that finds the other one: partitions ask the
  * controller, for example, and the controller asks for replicas. No part calls such a function before all are made.
  */
-
 import { ByteBudget, randomUuid } from '@ottla/base'
 import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter, topicKey } from '@ottla/metadata'
 import { IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
@@ -18,6 +17,7 @@ import { PeerNetwork } from '../cluster/membership/peer-network.ts'
 import { confirmSession } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
 import { SilentLeaders } from '../cluster/membership/unresponsive-leaders.ts'
+import type { BrokerConfig } from '../config.ts'
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import { ShareOffsets } from '../coordinator/group/share/share-offsets.ts'
 import { BrokerLines } from '../coordinator/runtime/broker-connections.ts'
@@ -43,7 +43,6 @@ import { type Authorizer, allowAll } from '../security/authorizer.ts'
 import { type BrokerPorts, bracketed } from '../start-options.ts'
 import { CurrentImage, type ImageReceiver } from './current-image.ts'
 import { BrokerLinks } from './lazy-links.ts'
-import { loadRemoteStorage, type MakeRemoteStorage } from './lazy-remote-storage.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { BrokerListeners } from './listeners.ts'
 import { memoryPools } from './memory-pools.ts'
@@ -430,4 +429,19 @@ function makeHandling(
   })
   const coordinators = { groups, transactions, shares, shareStates, shareOffsets }
   return { requests, ...coordinators, lines, leaders, links, fetchSessions, deletedTopics, frames, late }
+}
+
+type MakeRemoteStorage = (
+  parts: Omit<ObjectRemoteStorageOptions, 'store' | 'clock' | 'timers' | 'random' | 'disk' | 'logger'>,
+) => ObjectRemoteStorage
+
+/**
+ * Loads tiered storage where it is switched on: most brokers have no object store.
+ * Null without tiered storage. Rejects with ConfigError.
+ */
+async function loadRemoteStorage(config: BrokerConfig, ports: BrokerPorts): Promise<MakeRemoteStorage | null> {
+  if (!config.hasTieredStorage) return null
+  const { ObjectRemoteStorage: Loaded } = await import('../partition/remote-storage.ts')
+  const store = await ports.openObjects(config.text('object.store')!)
+  return (parts) => new Loaded({ ...ports, ...parts, store })
 }

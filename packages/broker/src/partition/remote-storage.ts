@@ -4,22 +4,21 @@
  *
  * A broker without `remote.log.storage.system.enable` does not load this file.
  */
-
 import { deferred, Gauge } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
-import { hasFailed, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
 import { hasChapters, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, type ReadRequest, RemoteLogError } from '@ottla/storage'
-import { ObjectChunks, probeAtStartup } from '@ottla/storage/remote'
+import { ObjectChunks, probeAtStartup, type RepeatedRequestsOptions, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { DeletedTopics } from './remote/deleted-topics.ts'
-import { FencedStore } from './remote/fenced-store.ts'
 import { RemoteLog } from './remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
+import { StoreLease, type StoreLeaseOptions } from './remote/store-lease.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { ReplicationQuota } from './throttle/replication-quota.ts'
 
@@ -350,5 +349,40 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     await this.#store[Symbol.asyncDispose]()
     await this.#shared[Symbol.asyncDispose]()
     await Promise.all(this.#running)
+  }
+}
+
+type FencedStoreOptions = RepeatedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
+
+/** The object store of a broker. Every request that changes it passes here, and needs the lease (store-lease.ts). */
+class FencedStore extends TimedStore {
+  readonly lease: StoreLease
+  readonly #image: FencedStoreOptions['image']
+
+  constructor(store: ObjectStore, options: FencedStoreOptions) {
+    super(store, options)
+    this.#image = options.image
+    const unfenced: StoreLeaseOptions['store'] = {
+      get: (key, range) => super.get(key, range),
+      put: (key, source, condition) => super.put(key, source, condition),
+    }
+    this.lease = new StoreLease({ ...options, store: unfenced })
+  }
+
+  override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
+    // The key of a shared object names this process, so it replaces nothing, and producers do not have to wait for the lease.
+    if (key.startsWith(objectPrefix(this.#image().clusterId))) this.lease.assertNotInUse()
+    else if (!this.lease.isHeld) await this.lease.assertHeld()
+    return await super.put(key, source, options)
+  }
+
+  override async delete(keys: readonly string[]): Promise<void> {
+    if (!this.lease.isHeld) await this.lease.assertHeld()
+    await super.delete(keys)
+  }
+
+  override async removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
+    if (!this.lease.isHeld) await this.lease.assertHeld()
+    await super.removeUploads(options)
   }
 }

@@ -2,10 +2,10 @@
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
+import { ProtocolError } from '@ottla/protocol'
 import type { Partition } from '../partition/partition.ts'
 import { decodeDueIndex } from './due-index.ts'
 import { InFlightRecords } from './in-flight-records.ts'
-import { initialOffset } from './initial-offset.ts'
 import type { SharePartitionId, SharePersister } from './share-persister.ts'
 import type { ShareSettings } from './share-settings.ts'
 
@@ -62,4 +62,25 @@ export async function readStoredState(
 /** Up to where this log is the one that the leader of this epoch had. */
 function commonEnd({ log, logEndOffset }: Partition, leaderEpoch: number): number {
   return log.leaderEpochs.endOffsetFor(leaderEpoch, logEndOffset)?.endOffset ?? logEndOffset
+}
+
+/**
+ * Finds where a share group begins to read a partition of which it has no state: `share.auto.offset.reset`.
+ * `latest` is the high watermark as of the group's first read. Rejects with KAFKA_STORAGE_ERROR.
+ */
+async function initialOffset(
+  partition: Partition,
+  { offsetReset: reset, hasDeadLetters }: ShareSettings,
+  { clock, latest }: { readonly clock: Clock; readonly latest: number },
+): Promise<number> {
+  if (reset === 'latest') return latest
+  // Jobs may have expired while they waited for the first worker. Below the log start offset, they get dead letters as deleted records.
+  if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
+  try {
+    const found = await partition.reads.timestamps.offsetForTimestamp(clock.wallMs() - reset)
+    return Math.min(found?.offset ?? partition.highWatermark, partition.highWatermark)
+  } catch (error) {
+    partition.reads.failed(error as Error)
+    throw new ProtocolError('KAFKA_STORAGE_ERROR')
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * Owns the note that a sync of a log has failed. The kernel may drop pages that it could not write, and mark them as clean: they can
  * still be read, and a second sync would succeed without writing them. So these bytes are written again, unchanged, before the next
- * sync (recovery/failed-syncs.ts).
+ * sync (log-opening.ts).
  *
  * The next process must do the same. So an empty file `<offset>.unsure` in the partition's directory gives the offset
  * from which the log may not be durable. This file needs no sync, because a power failure that removes it also removes

@@ -6,7 +6,8 @@
  * Memory: a page of a segment (dump-segment.ts) or of an index (dump-index.ts). Snapshots and checkpoints are read
  * completely.
  */
-import type { Disk } from '@ottla/base/disk'
+import type { Disk, DiskFile } from '@ottla/base/disk'
+import { readTimestamp } from '@ottla/protocol/records'
 import { CheckpointError, parseCheckpoint } from '../files/checkpoint-file.ts'
 import {
   CLEANED_SUFFIX,
@@ -20,11 +21,40 @@ import {
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
 import { LEADER_EPOCHS_NAME } from '../files/leader-epochs.ts'
+import { CorruptLogError } from '../log-errors.ts'
 import { isSnapshot, storedProducers } from '../producers/producer-state.ts'
-import { dumpIndex } from './dump-index.ts'
+import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
+import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
+import { parseAbortedTransactions, TRANSACTION_ENTRY_BYTES } from '../segment/transaction-index.ts'
 import { dumpSegment } from './dump-segment.ts'
 import type { DumpedLine, DumpOptions } from './dumped-line.ts'
 import { dumpJournal, journalFileAt } from './inspect-journal.ts'
+
+const PAGE_ENTRIES = 8192
+
+const FORMS: Readonly<Record<IndexKind, IndexForm>> = {
+  index: {
+    entryBytes: OFFSET_ENTRY_BYTES,
+    read: (entry, { baseOffset }) => ({ offset: baseOffset + entry.readInt32BE(0), position: entry.readInt32BE(4) }),
+    chosenBy: 'offset',
+    rising: ['offset', 'position'],
+  },
+  timeindex: {
+    entryBytes: TIME_ENTRY_BYTES,
+    read: (entry, { baseOffset }) => ({
+      timestamp: readTimestamp(entry, 0),
+      offset: baseOffset + entry.readInt32BE(8),
+    }),
+    chosenBy: 'offset',
+    rising: ['timestamp'],
+  },
+  txnindex: {
+    entryBytes: TRANSACTION_ENTRY_BYTES,
+    read: (entry, { path }) => ({ version: entry.readInt16BE(0), ...parseAbortedTransactions(entry, path)[0] }),
+    chosenBy: 'lastOffset',
+    rising: ['lastOffset'],
+  },
+}
 
 export type { DumpedFields, DumpedLine, DumpedValue, DumpOptions } from './dumped-line.ts'
 
@@ -115,10 +145,69 @@ function numberWhereOne(word: string): string | number {
   return WHOLE_NUMBER.test(word) && Number.isSafeInteger(Number(word)) ? Number(word) : word
 }
 
-function problem(text: string): DumpedLine {
-  return { kind: 'problem', position: null, problem: text }
+function problem(text: string, position: number | null = null): DumpedLine {
+  return { kind: 'problem', position, problem: text }
 }
 
 function nameIn(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1)
+}
+
+type IndexKind = 'index' | 'timeindex' | 'txnindex'
+type Entry = Readonly<Record<string, number>>
+
+interface IndexForm {
+  readonly entryBytes: number
+  /** Throws CorruptLogError for an unknown version. */
+  read(entry: Buffer, index: { readonly baseOffset: number; readonly path: string }): Entry
+  /** The field that is compared with the requested offset. */
+  readonly chosenBy: string
+  /** Fields that must increase from entry to entry. */
+  readonly rising: readonly string[]
+}
+
+interface DumpedIndex {
+  readonly kind: IndexKind
+  readonly baseOffset: number
+  /** Entries below this offset are left out. */
+  readonly from: number
+}
+
+/** Reads the entries of an index for `ottla log dump`, a page at a time, and reports entries that break the rules. */
+async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedIndex): AsyncGenerator<DumpedLine> {
+  const form = FORMS[kind]
+  let before: Entry | null = null
+  for await (const { bytes, position } of entriesOf(file, form.entryBytes)) {
+    if (bytes.length < form.entryBytes) return yield problem('the file ends inside an entry', position)
+    // Preallocated, and not used yet. Of aborted transactions producer 0's may be all zeros.
+    if (kind !== 'txnindex' && bytes.every((byte) => byte === 0)) return
+    const entry = entryOrProblem(form, bytes, { baseOffset, path: file.path })
+    if (typeof entry === 'string') return yield problem(entry, position)
+    if (entry[form.chosenBy]! >= from) yield { kind: 'entry', fields: entry }
+    const fallen = form.rising.find((name) => before !== null && entry[name]! <= before[name]!)
+    if (fallen !== undefined)
+      yield problem(`the ${fallen} of an entry is not above that of the one before it`, position)
+    before = entry
+  }
+}
+
+/** The last page may be shorter. */
+async function* entriesOf(file: DiskFile, entryBytes: number): AsyncGenerator<{ bytes: Buffer; position: number }> {
+  const page = Buffer.allocUnsafe(PAGE_ENTRIES * entryBytes)
+  for (let position = 0; ; position += page.length) {
+    const read = await file.read(page, position)
+    for (let at = 0; at < read; at += entryBytes) {
+      yield { bytes: page.subarray(at, Math.min(at + entryBytes, read)), position: position + at }
+    }
+    if (read < page.length) return
+  }
+}
+
+function entryOrProblem(form: IndexForm, bytes: Buffer, index: { baseOffset: number; path: string }): Entry | string {
+  try {
+    return form.read(bytes, index)
+  } catch (error) {
+    if (error instanceof CorruptLogError) return error.message
+    throw error
+  }
 }

@@ -26,21 +26,22 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Job, SlicedJobs, Timers } from '@ottla/base/time'
 import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import type { Codec } from '@ottla/protocol/records'
+import { BatchBuilder, type Codec } from '@ottla/protocol/records'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { CommittedAnswers } from './committed-answers.ts'
 import { Deadlines } from './deadlines.ts'
 import { ParkedAnswers, rejectAnswers } from './parked-answers.ts'
 import { ParkedTimers } from './parked-timers.ts'
-import { ReusableBatchBuilder } from './reusable-batch-builder.ts'
 import {
   answer,
   answerError,
   type BackgroundWork,
+  type CoordinatorRecord,
   type Machine,
   type Operation,
   type Step,
+  type StepTransaction,
   step,
   type Ticket,
   type TimerStart,
@@ -54,6 +55,11 @@ const REFUSALS_MAX = 3
 const CODEC_OF_LARGE: Codec = 'zstd'
 /** Kafka's pause before the coordinator repeats a write of its own. */
 const DUE_AGAIN_MS = 500
+
+/** Larger than any sensible `max.message.bytes`. The log refuses batches above the limit of its topic. */
+const BATCH_BYTES_MAX = 64 * 1024 * 1024
+/** Memory that is kept between batches. Larger batches are rare, so their memory is freed. */
+const KEPT_BUILDER_BYTES_MAX = 64 * 1024
 
 /**
  * `resigned`: the runtime ended the runner. `lost`: the log is offline, or another broker leads the partition.
@@ -403,4 +409,46 @@ export function mappedWriteError(error: ErrorName): ErrorName {
 /** Whether the partition refuses all further records of this tenure. */
 export function isLoss(error: ErrorName): boolean {
   return mappedWriteError(error) === 'NOT_COORDINATOR'
+}
+
+interface BatchOptions {
+  readonly timestampMs: number
+  readonly codec: Codec
+  readonly transaction: StepTransaction | null
+}
+
+/** Builds the record batches of a machine, one at a time, in memory that it uses again. */
+class ReusableBatchBuilder {
+  #builder: BatchBuilder | null = null
+  #codec: Codec = 'none'
+
+  /** One batch of all records. The buffer is valid until the next call. Null if the records do not fit into a batch. */
+  build(records: readonly CoordinatorRecord[], { timestampMs, codec, transaction }: BatchOptions): Buffer | null {
+    const builder = this.#empty(codec)
+    for (const { key, value } of records) if (!builder.append({ timestampMs, key, value })) return this.#tooLarge()
+    const batch =
+      transaction === null
+        ? builder.build()
+        : builder.build({
+            producerId: transaction.producerId,
+            producerEpoch: transaction.epoch,
+            transactional: true,
+          })
+    if (builder.sizeBytes > KEPT_BUILDER_BYTES_MAX) this.#builder = null
+    return batch
+  }
+
+  #empty(codec: Codec): BatchBuilder {
+    if (this.#builder === null || this.#codec !== codec) {
+      this.#builder = new BatchBuilder({ bytesMax: BATCH_BYTES_MAX, codec })
+      this.#codec = codec
+    }
+    this.#builder.reset()
+    return this.#builder
+  }
+
+  #tooLarge(): null {
+    this.#builder = null
+    return null
+  }
 }
