@@ -1,4 +1,6 @@
 /** The metadata store port, its documents, and the image that is built from them. */
+
+export { type Uuid, ZERO_UUID } from '@ottla/protocol'
 export { findAcls } from './image/acl-filters.ts'
 export { DeletedTopics } from './image/deleted-topics.ts'
 export {
@@ -91,8 +93,6 @@ export {
   scramUserKey,
   type TokenImage,
   type TopicImage,
-  type Uuid,
-  ZERO_UUID,
 } from './image/metadata-image.ts'
 export { IMAGE_WAITERS_MAX, MetadataWatcher, WatcherClosed } from './image/metadata-watcher.ts'
 export { newUuid } from './image/new-uuid.ts'

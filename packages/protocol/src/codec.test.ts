@@ -4,9 +4,11 @@ import { Fetch } from './apis/01-fetch.ts'
 import { OffsetFetch } from './apis/09-offset-fetch.ts'
 import { FindCoordinator } from './apis/10-find-coordinator.ts'
 import { LeaveGroup } from './apis/13-leave-group.ts'
-import { DecodeError, EncodeError, Reader, Writer, ZERO_UUID } from './bytes.ts'
 import { api, type DataOf, data, decode, encode, type RequestInputOf, type RequestOf } from './codec.ts'
+import { Reader } from './reader.ts'
 import { array, bool, bytes, int8, int16, int32, records, string, struct } from './types.ts'
+import { DecodeError, EncodeError, ZERO_UUID } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const Sample = data(
   'Sample',

@@ -13,7 +13,7 @@
  */
 // biome-ignore-all lint/suspicious/noExplicitAny: compiled code handles tables of any type; see above.
 import { assert } from '@ottla/base'
-import { EncodeError, Reader, Writer } from './bytes.ts'
+import { Reader } from './reader.ts'
 import {
   defaultOf,
   type Field,
@@ -25,6 +25,8 @@ import {
   type Output,
   type Table,
 } from './types.ts'
+import { EncodeError } from './wire.ts'
+import { Writer } from './writer.ts'
 
 export interface Codec<Out, In = Out> {
   read(reader: Reader): Out

@@ -4,7 +4,6 @@ import { Produce } from './apis/00-produce.ts'
 import { Metadata } from './apis/03-metadata.ts'
 import { SaslHandshake } from './apis/17-sasl-handshake.ts'
 import { ApiVersions } from './apis/18-api-versions.ts'
-import { DecodeError, Reader, Writer } from './bytes.ts'
 import {
   correlationIdOf,
   decodeRequestBody,
@@ -15,6 +14,9 @@ import {
   requestHeaderVersion,
   responseHeaderVersion,
 } from './frame.ts'
+import { Reader } from './reader.ts'
+import { DecodeError } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const header = { correlationId: 77, clientId: 'client' }
 

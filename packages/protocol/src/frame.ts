@@ -9,8 +9,11 @@
  * If the version of the body is flexible, the request has header v2 and the response header v1. ApiVersions is the exception: its
  * response always has header v0, because the client does not know the versions of the broker yet.
  */
-import { answerElementsMax, DecodeError, Reader, Writer } from './bytes.ts'
+
 import type { AnyApi, RequestInputOf, RequestOf, ResponseInputOf, ResponseOf } from './codec.ts'
+import { Reader } from './reader.ts'
+import { answerElementsMax, DecodeError } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const apiVersionsKey = 18
 

@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { Reader, Writer } from './bytes.ts'
 import { type Codec, decode, encode } from './codec.ts'
 import { readRequestHeader, readResponseHeader, writeRequestHeader, writeResponseHeader } from './frame.ts'
+import { Reader } from './reader.ts'
 import { everyMessage, type Value } from './testing/every-message.ts'
 import { interpretRead, interpretWrite, zeroOf } from './testing/interpret.ts'
 import type { FieldType, Table } from './types.ts'
+import { Writer } from './writer.ts'
 
 type Golden = { name: string; version: number; value: Value; hex: string }
 

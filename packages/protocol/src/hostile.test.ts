@@ -5,10 +5,12 @@ import { type Random, seededRandom } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { Fetch } from './apis/01-fetch.ts'
 import { Metadata } from './apis/03-metadata.ts'
-import { DecodeError, elementsMax, Reader, Writer } from './bytes.ts'
 import { type Codec, decode, encode } from './codec.ts'
 import { readRequestHeader } from './frame.ts'
+import { Reader } from './reader.ts'
 import { type AnyMessage, arbitraryOf, everyMessage, type Value, versionsOf } from './testing/every-message.ts'
+import { DecodeError, elementsMax } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const framesPerVersion = 300
 const seedsPerVersion = 6

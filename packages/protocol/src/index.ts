@@ -14,7 +14,6 @@ export {
   MATCH,
   nameOfCode,
 } from './acls.ts'
-export { DecodeError, elementsMax, Reader, Writer, ZERO_UUID } from './bytes.ts'
 export {
   type AnyApi,
   type DataInputOf,
@@ -58,6 +57,7 @@ export {
   type QuotaEntityType,
   type QuotaName,
 } from './quotas.ts'
+export { Reader } from './reader.ts'
 export {
   array,
   type Field,
@@ -70,4 +70,5 @@ export {
   type Table,
 } from './types.ts'
 export { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from './versioned.ts'
-export { EncodeError, type Uuid } from './wire.ts'
+export { DecodeError, EncodeError, elementsMax, type Uuid, ZERO_UUID } from './wire.ts'
+export { Writer } from './writer.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
-import { DecodeError, EncodeError, Reader, Writer } from './bytes.ts'
 import { type Codec, decode, encode } from './codec.ts'
+import { Reader } from './reader.ts'
 import {
   type AnyMessage,
   arbitraryOf,
@@ -12,6 +12,8 @@ import {
   versionsOf,
 } from './testing/every-message.ts'
 import { type Form, interpretRead, interpretWrite } from './testing/interpret.ts'
+import { DecodeError, EncodeError } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const samplesPerVersion = 6
 const seed = 20260427

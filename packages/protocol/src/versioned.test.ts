@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DecodeError } from './bytes.ts'
 import { ConsumerProtocolSubscription } from './embedded/consumer-protocol.ts'
 import { GroupMetadataKey, OffsetCommitKey, OffsetCommitValue } from './persisted/offsets-and-groups.ts'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from './versioned.ts'
+import { DecodeError } from './wire.ts'
 
 const subscription = { topics: ['t'], userData: null, ownedPartitions: [], generationId: 7, rackId: 'r' }
 

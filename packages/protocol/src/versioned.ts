@@ -8,9 +8,11 @@
  * Bytes after the message are ignored, as in Kafka: a later version of a classic message may have more fields.
  */
 import { assert } from '@ottla/base'
-import { DecodeError, Reader, Writer } from './bytes.ts'
 import type { DataMessage } from './codec.ts'
+import { Reader } from './reader.ts'
 import type { Input, Output, Table } from './types.ts'
+import { DecodeError } from './wire.ts'
+import { Writer } from './writer.ts'
 
 export function encodeVersioned<T extends Table>(message: DataMessage<T>, version: number, value: Input<T>): Buffer {
   const writer = new Writer(256)

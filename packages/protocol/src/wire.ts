@@ -1,4 +1,12 @@
-/** What reader.ts and writer.ts share: limits, the two errors, and the text form of a UUID. */
+/**
+ * What the primitive encodings of Kafka's protocol (big-endian) share: limits, the two errors, and the text form of a UUID. `Reader` checks
+ * all bounds, copies nothing, and throws only DecodeError for any input. `Writer` throws EncodeError for values that cannot be encoded.
+ * The tables say which field has which encoding (codec.ts).
+ *
+ * There are two encodings of lengths:
+ * - classic: int16 for strings, int32 for bytes and arrays; -1 for null;
+ * - compact, in flexible versions: an unsigned varint of length + 1; 0 for null.
+ */
 
 /** 16 bytes as base64url text without padding, as Kafka prints them. Always 22 characters. */
 export type Uuid = string

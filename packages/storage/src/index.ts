@@ -26,15 +26,10 @@ export {
 } from './files/partition-metadata.ts'
 export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
-export {
-  type CompactionSources,
-  Log,
-  type LogOptions,
-  type ReadLease,
-  type ReadRequest,
-  type TimestampOffset,
-} from './log.ts'
+export { Log } from './log.ts'
 export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
+export type { LogOptions } from './log-options.ts'
+export type { CompactionSources } from './log-segments.ts'
 export type { LogHistory } from './log-truncation.ts'
 export {
   type DescribedProducer,
@@ -43,7 +38,15 @@ export {
   type SequenceCheck,
   storedProducers,
 } from './producers/producer-state.ts'
-export { EMPTY_LEASE, forClients, LATE_LEASE, SKIPPED_LEASE, type WhenFull } from './read-lease.ts'
+export {
+  EMPTY_LEASE,
+  forClients,
+  LATE_LEASE,
+  type ReadLease,
+  type ReadRequest,
+  SKIPPED_LEASE,
+  type WhenFull,
+} from './read-lease.ts'
 export {
   LOG_SUMMARIES_NAME,
   type RememberedLog,
@@ -81,7 +84,12 @@ export { LARGE_BLOCK_BYTES, OPEN_SEGMENTS_MAX, OpenSegments, SMALL_BLOCK_BYTES }
 export type { Segment } from './segment/segment.ts'
 export { BlockLease, readSegment } from './segment/segment-read.ts'
 export { TIME_ENTRY_BYTES, TimeIndex } from './segment/time-index.ts'
-export { findTimestamp, type LoadRecords, largestTimestampIn } from './segment/timestamp-lookup.ts'
+export {
+  findTimestamp,
+  type LoadRecords,
+  largestTimestampIn,
+  type TimestampOffset,
+} from './segment/timestamp-lookup.ts'
 export {
   type AbortedTransaction,
   parseAbortedTransactions,

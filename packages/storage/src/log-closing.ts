@@ -26,8 +26,8 @@ export async function finishLog(
       const snapshot = producers.store(logEndOffset)
       writer.syncWithNextRound(snapshot, () => snapshot.close())
     }
-    writer.namesChanged()
-    writer.requireLeaderEpochs()
+    writer.unsynced.namesChanged()
+    writer.unsynced.requireLeaderEpochs()
     await writer.whenSynced()
     // A crash may bring removed snapshots back. They are still correct.
     if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))

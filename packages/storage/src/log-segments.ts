@@ -123,15 +123,15 @@ export class LogSegments {
     else for (const file of sealed.seal()) writer.syncWithNextRound(file, () => file.close())
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
     this.#removeLater()
-    writer.namesChanged()
-    writer.requireLeaderEpochs()
+    writer.unsynced.namesChanged()
+    writer.unsynced.requireLeaderEpochs()
   }
 
   /** A marker that was just appended aborts this transaction. Its entry becomes durable with the marker. Throws DiskError. */
   noteAborted(aborted: AbortedTransaction): void {
     const file = this.transactions.add(this.active, aborted)
     this.#options.writer.syncWithNextRound(file, () => file.close())
-    this.#options.writer.namesChanged()
+    this.#options.writer.unsynced.namesChanged()
   }
 
   /** Removes all batches that end at or beyond `offset`, and returns the new end of the log. */
@@ -292,7 +292,7 @@ export class LogSegments {
     else this.#sealedBytes -= this.#segments.at(-1)?.bytes ?? 0
     assert(this.#sealedBytes >= 0, 'Each sealed segment is counted once')
     this.#retired.add(segment)
-    this.#options.writer.namesChanged()
+    this.#options.writer.unsynced.namesChanged()
   }
 
   #removeLater(): void {

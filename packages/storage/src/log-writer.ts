@@ -72,6 +72,8 @@ interface Round {
 const DONE = Promise.resolve()
 
 export class LogWriter implements JournaledLog {
+  /** Takes note of changes that the next round has to make durable. */
+  readonly unsynced: Pick<UnsyncedFiles, 'ownerChanged' | 'namesChanged' | 'requireLeaderEpochs'>
   readonly #options: LogWriterOptions
   readonly #state: LogState
   #settings: LogSettings
@@ -106,6 +108,7 @@ export class LogWriter implements JournaledLog {
     this.#state = options.state
     this.#settings = options.settings
     this.#unsynced = new UnsyncedFiles(options)
+    this.unsynced = this.#unsynced
     this.#writtenOffset = options.state.logEndOffset
     this.#syncedOffset = options.state.logEndOffset
     this.#settledOffset = options.state.logEndOffset
@@ -221,28 +224,13 @@ export class LogWriter implements JournaledLog {
     } catch (error) {
       this.fail('change', error)
     }
-    this.namesChanged()
+    this.#unsynced.namesChanged()
     await this.whenSynced()
   }
 
   /** The next round also syncs `file`, and then calls `synced`, also after a failure. */
   syncWithNextRound(file: DiskFile, synced: () => void): void {
     this.#unsynced.add({ file, synced })
-  }
-
-  /** The directory or its `partition.metadata` may be new: the next round makes both durable. */
-  ownerChanged(): void {
-    this.#unsynced.ownerChanged()
-  }
-
-  /** Names in the directory have changed: the next round makes them durable. */
-  namesChanged(): void {
-    this.#unsynced.namesChanged()
-  }
-
-  /** Recovery will no longer scan the batches appended so far: the next round must save their leader epochs. */
-  requireLeaderEpochs(): void {
-    this.#unsynced.requireLeaderEpochs()
   }
 
   /** Writes all batches that wait for the end of the turn. Does not throw: an error is in `failure`. */
@@ -453,7 +441,7 @@ export class LogWriter implements JournaledLog {
     round.offset = this.#writtenOffset
     round.end = this.journaling?.end() ?? null
     if (!this.#isRoundDue) this.#isSettlingDue = false
-    if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.namesChanged()
+    if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.#unsynced.namesChanged()
     const files = this.#unsynced.take()
     try {
       await this.#unsynced.sync(files, this.#settledOffset)

@@ -45,7 +45,8 @@ import type { OwnSegment } from './retention.ts'
 import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { canHold, mustRoll } from './segment/roll-rule.ts'
-import type { IndexedBatch, Segment, SegmentTimestamps } from './segment/segment.ts'
+import type { Segment } from './segment/segment.ts'
+import type { IndexedBatch, SegmentTimestamps } from './segment/segment-indexes.ts'
 import type { LoadRecords, TimestampOffset } from './segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
 import { SegmentReads } from './segment-reads.ts'
@@ -55,9 +56,6 @@ import type { TailChunk } from './tail/tail-budget.ts'
 
 /** A segment is ended early only while the disk has more free space than this. */
 const ROLL_BYTES_MIN = 4 * 1024 * 1024
-
-export { LogOfflineError } from './log-errors.ts'
-export type { CompactionSources, LogObserver, LogOptions, LogSettings, ReadLease, ReadRequest, TimestampOffset }
 
 export class Log {
   readonly directory: string
@@ -120,8 +118,8 @@ export class Log {
       (error) => writer.fail('create', error),
     )
     // A crash of the machine could still undo renames that the process made before it was killed.
-    if (parts.isRecovered) writer.namesChanged()
-    if (!parts.isOwnerDurable || this.bytes === 0) writer.ownerChanged()
+    if (parts.isRecovered) writer.unsynced.namesChanged()
+    if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()
   }
 
   /** Creates or recovers the log. All its records are then durable. Rejects with DiskError, CorruptLogError. */
@@ -216,7 +214,7 @@ export class Log {
    * would otherwise pass for records of another topic of the same name. Rejects with LogOfflineError.
    */
   async settleOwner(): Promise<void> {
-    this.#writer.ownerChanged()
+    this.#writer.unsynced.ownerChanged()
     if (this.bytes > 0) await this.#writer.whenSynced()
   }
   /** For an owner that finds out that writes get lost, for example because the directory was deleted. */

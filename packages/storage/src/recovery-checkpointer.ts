@@ -48,8 +48,8 @@ export class MarkWriter {
       writer.syncWithNextRound(snapshot, () => snapshot.close())
       producers.snapshots.pruneAfterTake((base) => segments.beginsAt(base))
     }
-    writer.namesChanged()
-    writer.requireLeaderEpochs()
+    writer.unsynced.namesChanged()
+    writer.unsynced.requireLeaderEpochs()
     active.markedBytes = active.writtenBytes
     active.markedMs = clock.monotonicMs()
     return () => writeMark(logFiles, mark)

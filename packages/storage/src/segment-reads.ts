@@ -8,7 +8,8 @@
 import type { LogSegments } from './log-segments.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
-import type { Segment, SegmentTimestamps } from './segment/segment.ts'
+import type { Segment } from './segment/segment.ts'
+import type { SegmentTimestamps } from './segment/segment-indexes.ts'
 import { readSegment } from './segment/segment-read.ts'
 import {
   findTimestamp,

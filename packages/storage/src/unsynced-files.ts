@@ -69,6 +69,7 @@ export class UnsyncedFiles {
     this.#segments.push(segment)
   }
 
+  /** Names in the directory have changed. */
   namesChanged(): void {
     this.#areNamesChanged = true
   }
@@ -79,7 +80,7 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** As `LogWriter.requireLeaderEpochs`. */
+  /** Recovery will no longer scan the batches appended so far: the next round must save their leader epochs. */
   requireLeaderEpochs(): void {
     this.#areEpochsRequired = true
     this.#areNamesChanged = true

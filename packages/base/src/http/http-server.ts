@@ -26,6 +26,14 @@ const TAKEN_BYTES_MIN = 16 * 1024
 /** No content, and not modified: the length would be that of the content which the client has, or be refused by a proxy. */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
+export interface HttpAnswer {
+  readonly status: number
+  readonly contentType: string
+  readonly headers?: Readonly<Record<string, string>>
+  /** The next part of a stream is requested when the client has taken the last one. If the client leaves, the stream is ended. */
+  readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
+}
+
 export interface HttpRequest {
   readonly method: string
   /** Path and query, as sent. */
@@ -43,8 +51,6 @@ export interface HttpRequest {
   /** Reads the body. Resolves with null if it has more bytes. */
   body(bytesMax: number): Promise<Buffer | null>
 }
-
-export type { HttpAnswer }
 
 export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
 
@@ -237,14 +243,6 @@ class RequestTurns {
     if (begin === undefined) this.#waiting.delete(socket)
     else begin()
   }
-}
-
-interface HttpAnswer {
-  readonly status: number
-  readonly contentType: string
-  readonly headers?: Readonly<Record<string, string>>
-  /** The next part of a stream is requested when the client has taken the last one. If the client leaves, the stream is ended. */
-  readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
 }
 
 /**

@@ -80,12 +80,12 @@ export class Partitions implements AsyncDisposable {
       replicaOf: (topicId, index) => this.#replicaOf(topicId, index),
       heldAt: (topicId, index) => this.#held.get(topicId)?.[index],
       isLost: (topicId, index) => this.isLost(topicId, index),
-      isLossTold: (topicId, index) => this.#replication.isLossTold(topicId, index),
+      isLossTold: (topicId, index) => this.#replication.failedLogReports.isLossTold(topicId, index),
       hold: (one) => this.#hold(one),
       discard: (gone) => this.#discard(gone),
       discardUnopened: (topic, indexes) => this.#discardUnopened(topic, indexes),
       onOffline: (partition) => this.#wentOffline(partition),
-      onFailed: () => this.#replication.logFailed(),
+      onFailed: () => this.#replication.failedLogReports.logFailed(),
     })
     this.#replication = new Replication({
       ...options,
@@ -279,7 +279,7 @@ export class Partitions implements AsyncDisposable {
     // Requests that still wait at the failed partition, which this one replaces, are sent again.
     this.#resign(partitions[partition.index]?.partition)
     partitions[partition.index] = held
-    this.#replication.logOpened(partition)
+    this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
     if (partition.isOffline) return this.#wentOffline(partition)
     this.#opener.cameBack(partition)
     partition.update(image)

@@ -10,8 +10,9 @@ import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import type { Broker } from '../broker.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
-import { type Broker, memoryBroker } from './memory-broker.ts'
+import { memoryBroker } from './memory-broker.ts'
 import { RawClient } from './raw-client.ts'
 
 const ROUNDS_MAX = 10_000

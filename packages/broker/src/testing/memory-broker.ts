@@ -5,8 +5,6 @@ import { Broker } from '../broker.ts'
 import type { BrokerConfig } from '../config.ts'
 import { configFor, type StartOptions } from '../start-options.ts'
 
-export type { Broker }
-
 export function memoryBroker(options: Pick<StartOptions, 'settings' | 'http' | 'services'> = {}): Promise<Broker> {
   return Broker.start({ storage: 'memory', port: 0, ...options })
 }

@@ -21,8 +21,6 @@ import { CorruptBatchError, type PartitionPosition } from './partition-position.
 import { ResponseMemory } from './response-memory.ts'
 import { UnreadPartitions } from './unread-partitions.ts'
 
-export type { FetchOptions } from './fetch-options.ts'
-
 /** Of a partition in a response, in bytes, however many partitions the reader works on. */
 const PARTITION_BYTES_MIN = 64 * 1024
 
@@ -184,7 +182,7 @@ export class Fetcher {
   /** The reader can read more than before. */
   #continue(): void {
     if (!this.#changes.hasWaiters) return
-    if (this.#buffer.isReady) this.#wakeReader()
+    if (this.#buffer.isReady) this.#changes.notifyAll()
     else this.#fetch()
   }
 
@@ -197,7 +195,7 @@ export class Fetcher {
   /** The reader gets this error after the batches that are already fetched. Only the first error counts. */
   fail(error: Error): void {
     this.#error ??= error
-    this.#wakeReader()
+    this.#changes.notifyAll()
   }
 
   #endPartition(position: PartitionPosition, error: Error): void {
@@ -224,10 +222,6 @@ export class Fetcher {
     }
     this.#sessions.clear()
     connections.closeLane(this.#lane)
-  }
-
-  #wakeReader(): void {
-    this.#changes.notifyAll()
   }
 
   /** Sends a fetch to each broker that has none in flight and leads a partition to be read. */
@@ -316,7 +310,7 @@ export class Fetcher {
 
   #afterAnswer(): void {
     const isFinished = this.#positions.every((position) => position.isFinished)
-    if (this.#buffer.isReady || isFinished) this.#wakeReader()
+    if (this.#buffer.isReady || isFinished) this.#changes.notifyAll()
     this.#fetch()
   }
 

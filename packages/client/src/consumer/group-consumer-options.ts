@@ -1,7 +1,7 @@
 /** Owns the options of a group consumer, and the parts of them for its fetcher and its membership. */
 
 import type { Backoff } from '../retry.ts'
-import type { FetchOptions } from './fetcher.ts'
+import type { FetchOptions } from './fetch-options.ts'
 import type { AssignorName } from './group/classic-assignors.ts'
 import type { DeadLetterOptions } from './group/dead-letters.ts'
 import type { GroupPartition, Subscription } from './group/membership.ts'

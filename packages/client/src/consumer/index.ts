@@ -1,8 +1,9 @@
 /** Consumers with assigned partitions, of consumer groups, and of share groups. */
 export { AssignedConsumer, type AssignedConsumerOptions, type Assignment } from './assigned-consumer.ts'
 export { EventLoopShare } from './event-loop-share.ts'
+export type { FetchOptions } from './fetch-options.ts'
 export { type ConsumerRecord, FetchedBatch, withOwnMemory } from './fetched-batch.ts'
-export { Fetcher, type FetchOptions } from './fetcher.ts'
+export { Fetcher } from './fetcher.ts'
 export type { AssignorName } from './group/classic-assignors.ts'
 export { decodeSubscription } from './group/consumer-protocol.ts'
 export { type DeadLetterOptions, messageOf } from './group/dead-letters.ts'

@@ -16,8 +16,8 @@ import {
 import type { Client } from '../client.ts'
 import { type Isolation, listOffsets } from '../offsets.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
+import type { FetchOptions } from './fetch-options.ts'
 import type { FetchedBatch } from './fetched-batch.ts'
-import type { FetchOptions } from './fetcher.ts'
 
 export interface OffsetRange {
   readonly topic: string

@@ -70,6 +70,7 @@ import {
   type Acl,
   QUOTA_ENTITY_TYPES,
   type QuotaEntity,
+  type Uuid,
 } from '@ottla/protocol'
 import { isScram } from '@ottla/protocol/sasl'
 import {
@@ -86,7 +87,6 @@ import {
   type SupportsImage,
   scramUserKey,
   type TokenImage,
-  type Uuid,
 } from './metadata-image.ts'
 
 const SCHEMA_VERSION = 1

@@ -3,6 +3,7 @@
  * revision of the watch. The plans in `controller/` write the documents.
  */
 import { assert, LayeredMap } from '@ottla/base'
+import type { Uuid } from '@ottla/protocol'
 import type { Change, Snapshot } from '../store/metadata-store.ts'
 import * as documents from './documents.ts'
 import {
@@ -19,7 +20,6 @@ import {
   type SessionImage,
   type SilentReport,
   type TopicImage,
-  type Uuid,
 } from './metadata-image.ts'
 
 /** The image of everything that a store holds. */

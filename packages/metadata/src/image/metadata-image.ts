@@ -3,10 +3,8 @@
  * `image-builder.ts` makes it from the store's documents. Images of successive revisions share everything that did not
  * change, so `before.topicsById.get(id) === after.topicsById.get(id)` means that the topic is unchanged.
  */
-import { type Acl, type QuotaEntity, type Uuid, ZERO_UUID } from '@ottla/protocol'
+import type { Acl, QuotaEntity, Uuid } from '@ottla/protocol'
 import type { ScramMechanism } from '@ottla/protocol/sasl'
-
-export { type Uuid, ZERO_UUID }
 
 /** The value of `leader` in a partition without a leader. */
 export const NO_LEADER = -1

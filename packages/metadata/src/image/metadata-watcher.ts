@@ -3,9 +3,10 @@
  * Reads everything again when the history of the store no longer reaches back to the last image.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
+import type { Uuid } from '@ottla/protocol'
 import { type MetadataStore, type Snapshot, StoreUnavailable } from '../store/metadata-store.ts'
 import { applyRevision, imageOf } from './image-builder.ts'
-import type { MetadataImage, Uuid } from './metadata-image.ts'
+import type { MetadataImage } from './metadata-image.ts'
 
 export interface MetadataWatcherOptions {
   readonly store: MetadataStore

@@ -1,6 +1,6 @@
 /** Ids for topics, clusters and processes as Kafka makes them. */
 import type { Random } from '@ottla/base'
-import { type Uuid, ZERO_UUID } from './metadata-image.ts'
+import { type Uuid, ZERO_UUID } from '@ottla/protocol'
 
 /** Never the zero id, never with a '-' in front, which command lines would take for an option. */
 export function newUuid(random: Random): Uuid {

@@ -171,7 +171,7 @@ export class EtcdStore implements MetadataStore {
 
   async lease(ttlMs: number): Promise<Lease> {
     assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
-    const askedAtMs = this.#leases.nowMs()
+    const askedAtMs = this.#leases.time.nowMs()
     const ttlSeconds = Math.ceil(ttlMs / MS_PER_SECOND)
     const id = await this.#grant(ttlSeconds)
     const put = { key: this.#leaseKey(id), value: '{}', lease: id }

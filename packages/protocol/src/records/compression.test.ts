@@ -4,17 +4,17 @@ import { gzipSync, zstdCompressSync } from 'node:zlib'
 import { freeBuffer, seededRandom } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { mutated, numbersFrom } from '../testing/mutate.ts'
+import { Scratch } from './bounded-output.ts'
 import {
   type Codec,
   codecOf,
   compress,
   compressInPool,
   compressionNumber,
-  DecompressionError,
   decompress,
   decompressInPieces,
-  Scratch,
 } from './compression.ts'
+import { DecompressionError } from './decompression-error.ts'
 import { xxh32 } from './lz4-frame.ts'
 
 const MEBI = 1024 * 1024

@@ -17,10 +17,6 @@ import { compressLz4, compressLz4InPool, decompressLz4, decompressLz4Blocks } fr
 import { compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
 import { zstdFrames } from './zstd-frames.ts'
 
-export { MissingModuleError } from '@ottla/base'
-export { Scratch } from './bounded-output.ts'
-export { DecompressionError, type DecompressionErrorKind } from './decompression-error.ts'
-
 /** The names of the codecs in settings and errors. The index of a codec is its number in the attributes of a batch. */
 export const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 

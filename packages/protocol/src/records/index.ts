@@ -1,5 +1,6 @@
 /** Record batches: reading, building, checksums and compression. */
 
+export { MissingModuleError } from '@ottla/base'
 export {
   assignOffset,
   BATCH_INCOMPLETE,
@@ -54,6 +55,7 @@ export {
   type NewRecordHeader,
   type RecordBytes,
 } from './batch-builder.ts'
+export { Scratch } from './bounded-output.ts'
 export {
   CODECS,
   type Codec,
@@ -63,13 +65,11 @@ export {
   compressInPieces,
   compressInPool,
   compressionNumber,
-  DecompressionError,
   decompress,
-  MissingModuleError,
-  Scratch,
 } from './compression.ts'
 export { endedMirrorOf, isMirrorEnd, readControlRecord, withoutMirrorEnds } from './control.ts'
 export { crc32c } from './crc32c.ts'
+export { DecompressionError } from './decompression-error.ts'
 export { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
 export { partitionForKey } from './murmur2.ts'
 export {

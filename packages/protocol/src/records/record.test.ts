@@ -4,7 +4,7 @@ import { GOLDEN_TIME_MS, goldenCompressed, goldenPlain, goldenTransactional } fr
 import { mutated, numbersFrom } from '../testing/mutate.ts'
 import { BATCH_OVERHEAD, setMaxTimestamp } from './batch.ts'
 import { BatchBuilder, type NewRecord } from './batch-builder.ts'
-import { DecompressionError } from './compression.ts'
+import { DecompressionError } from './decompression-error.ts'
 import { readRecords, recordsSection, type ScanVerdict, scanRecords } from './record.ts'
 import { RecordFormatError } from './record-cursor.ts'
 

@@ -26,7 +26,9 @@ import {
   isLogAppendTime,
   nextBatchAt,
 } from './batch.ts'
-import { type Codec, codecOf, DecompressionError, decompress, decompressInPieces, type Scratch } from './compression.ts'
+import type { Scratch } from './bounded-output.ts'
+import { type Codec, codecOf, decompress, decompressInPieces } from './compression.ts'
+import { DecompressionError } from './decompression-error.ts'
 import { passPlainRecords, type ScanState } from './plain-records.ts'
 import { RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
 import { RecordPieces } from './record-pieces.ts'

@@ -3,8 +3,11 @@
  * with it. The two share only the tables and the encodings of single numbers. It is slow, and does not check the values that
  * it writes.
  */
-import { DecodeError, EncodeError, Reader, Writer, ZERO_UUID } from '../bytes.ts'
+
+import { Reader } from '../reader.ts'
 import type { Field, FieldType, Table } from '../types.ts'
+import { DecodeError, EncodeError, ZERO_UUID } from '../wire.ts'
+import { Writer } from '../writer.ts'
 
 /** One message in one version. */
 export type Form = { readonly table: Table; readonly version: number; readonly flexible: boolean }

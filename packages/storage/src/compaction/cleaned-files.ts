@@ -13,8 +13,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
-import { indexedBatch } from '../segment/segment.ts'
-import { SegmentIndexes } from '../segment/segment-indexes.ts'
+import { indexedBatch, SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type AbortedTransaction, formatAbortedTransactions } from '../segment/transaction-index.ts'
 
 /** The file is synced in pieces: one sync of a whole segment would delay the syncs of producers. */

@@ -4,7 +4,8 @@ import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { formatReference } from '../segment/diskless-reference.ts'
 import { formatAbortedTransactions } from '../segment/transaction-index.ts'
 import { DIRECTORY, LogFixture, testBatch } from '../testing/log-fixture.ts'
-import { type DumpedLine, type DumpOptions, dumpedFiles, dumpFile } from './dump.ts'
+import { dumpedFiles, dumpFile } from './dump.ts'
+import type { DumpedLine, DumpOptions } from './dumped-line.ts'
 
 const FIRST = `${DIRECTORY}/00000000000000000000.log`
 const MEBIBYTE = 1024 * 1024

@@ -3,7 +3,7 @@
  * DumpLogSegments. It only reads, takes no lock, and reports bytes that it cannot read as problems with their position.
  * In the active segment of a running broker the last batch may be incomplete.
  *
- * Memory: a page of a segment (dump-segment.ts) or of an index (dump-index.ts). Snapshots and checkpoints are read
+ * Memory: a page of a segment (dump-segment.ts) or of an index. Snapshots and checkpoints are read
  * completely.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
@@ -32,7 +32,7 @@ import { dumpJournal, journalFileAt } from './inspect-journal.ts'
 
 const PAGE_ENTRIES = 8192
 
-const FORMS: Readonly<Record<IndexKind, IndexForm>> = {
+const INDEX_FORMS: Readonly<Record<IndexKind, IndexForm>> = {
   index: {
     entryBytes: OFFSET_ENTRY_BYTES,
     read: (entry, { baseOffset }) => ({ offset: baseOffset + entry.readInt32BE(0), position: entry.readInt32BE(4) }),
@@ -55,8 +55,6 @@ const FORMS: Readonly<Record<IndexKind, IndexForm>> = {
     rising: ['lastOffset'],
   },
 }
-
-export type { DumpedFields, DumpedLine, DumpedValue, DumpOptions } from './dumped-line.ts'
 
 type FileKind = 'log' | 'index' | 'timeindex' | 'txnindex' | 'snapshot' | 'checkpoint' | 'journal'
 
@@ -175,7 +173,7 @@ interface DumpedIndex {
 
 /** Reads the entries of an index for `ottla log dump`, a page at a time, and reports entries that break the rules. */
 async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedIndex): AsyncGenerator<DumpedLine> {
-  const form = FORMS[kind]
+  const form = INDEX_FORMS[kind]
   let before: Entry | null = null
   for await (const { bytes, position } of entriesOf(file, form.entryBytes)) {
     if (bytes.length < form.entryBytes) return yield problem('the file ends inside an entry', position)

@@ -1,3 +1,6 @@
 /** Offline verification and dumps of log directories. */
-export { type DumpedFields, type DumpedLine, type DumpedValue, dumpedFiles, dumpFile } from './dump.ts'
-export { type Finding, verifyPath } from './verify.ts'
+
+export { dumpedFiles, dumpFile } from './dump.ts'
+export type { DumpedFields, DumpedLine, DumpedValue } from './dumped-line.ts'
+export { verifyPath } from './verify.ts'
+export type { Finding } from './verify-segment.ts'

@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { JournalFixture, segmentOf } from '../testing/journal-fixture.ts'
 import { testBatch } from '../testing/log-fixture.ts'
 import { dumpedFiles, dumpFile } from './dump.ts'
-import { type Finding, verifyPath } from './verify.ts'
+import { verifyPath } from './verify.ts'
+import type { Finding } from './verify-segment.ts'
 
 const SEGMENT = segmentOf({ directory: '/data/t-0' })
 

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatAbortedTransactions } from '../segment/transaction-index.ts'
 import { DIRECTORY, LogFixture, testBatch } from '../testing/log-fixture.ts'
-import { type Finding, verifyPath } from './verify.ts'
+import { verifyPath } from './verify.ts'
+import type { Finding } from './verify-segment.ts'
 
 const FIRST = `${DIRECTORY}/00000000000000000000.log`
 const BATCH_BYTES = testBatch().length

@@ -30,8 +30,6 @@ import { isSnapshot } from '../producers/producer-state.ts'
 import { type JournaledExtent, journalFileAt, verifyJournal } from './inspect-journal.ts'
 import { type Finding, type VerifyOptions, verifySegment } from './verify-segment.ts'
 
-export type { Finding, VerifyOptions }
-
 export interface Verified {
   partitions: number
   segments: number

@@ -26,7 +26,7 @@ const RETRY_BACKOFF_MS = 400
 const IDLE_RETRY_BACKOFF_MS = 30_000
 
 /** The entries of this much of the journal are held in memory, and then written log by log. */
-const WINDOW_BYTES = 32 * 1024 * 1024
+const REPLAY_WINDOW_BYTES = 32 * 1024 * 1024
 
 export interface JournalRecoveryOptions extends JournalFilesOptions {
   readonly clock: Clock
@@ -149,7 +149,7 @@ interface ReplayOptions extends JournalFilesOptions {
 }
 
 /**
- * Owns replaying journal files into the segments of their logs. Afterwards the segments are as if each had been fsynced when the journal
+ * Replays journal files into the segments of their logs. Afterwards the segments are as if each had been fsynced when the journal
  * was, so log recovery needs no journal. A replay is idempotent.
  * Updates the files: they are needed by the logs that could not be written, and no longer by the others. Rejects with DiskError if a file
  * cannot be read, or if a journal of an earlier release cannot be replayed completely. Its entries have no incarnation, so no log may
@@ -173,7 +173,7 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
     }
     // A journal of an earlier release has at most 96 MB, and is held as a whole: later entries cancel earlier ones.
     if (!isLegacy(entries[0]!.logKey)) windowBytes += bytes
-    if (windowBytes < WINDOW_BYTES) continue
+    if (windowBytes < REPLAY_WINDOW_BYTES) continue
     await write(window, logs)
     windowBytes = 0
   }

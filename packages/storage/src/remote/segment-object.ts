@@ -77,8 +77,8 @@ export async function copySegment(
   }
   const parts = {
     log,
-    offsetIndex: bytesPart(indexes.offset.thinned(INDEX_ENTRIES_MAX)),
-    timeIndex: bytesPart(indexes.time.thinned(INDEX_ENTRIES_MAX)),
+    offsetIndex: bytesPart(indexes.offset.entries.thinned(INDEX_ENTRIES_MAX)),
+    timeIndex: bytesPart(indexes.time.entries.thinned(INDEX_ENTRIES_MAX)),
     aborted,
     producers: bytesPart(producers ?? Buffer.alloc(0)),
   }

@@ -19,6 +19,9 @@ export interface IndexFiles<File extends DiskFile> {
   open(path: string, options: { create: boolean }): File
 }
 
+/** What the owner of an index does with its entries. None of it changes their values. */
+export type StoredEntries = Pick<IndexEntries, 'memoryBytes' | 'unflushedBytes' | 'thinned' | 'unload' | 'flush'>
+
 export class IndexEntries {
   readonly entryBytes: number
   #buffer: Buffer

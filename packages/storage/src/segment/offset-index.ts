@@ -15,8 +15,7 @@
  */
 
 import { assert, firstIndex } from '@ottla/base'
-import type { DiskFile } from '@ottla/base/disk'
-import { IndexEntries, type IndexFiles, isZeroFrom } from './index-entries.ts'
+import { IndexEntries, isZeroFrom, type StoredEntries } from './index-entries.ts'
 
 export const OFFSET_ENTRY_BYTES = 8
 
@@ -28,6 +27,7 @@ export interface OffsetIndexEnd {
 }
 
 export class OffsetIndex {
+  readonly entries: StoredEntries
   readonly #baseOffset: number
   readonly #entries: IndexEntries
   /** The offset of the last entry, relative to the base offset; 0 without entries. */
@@ -36,6 +36,7 @@ export class OffsetIndex {
 
   constructor(baseOffset: number, entries = new IndexEntries(OFFSET_ENTRY_BYTES)) {
     this.#baseOffset = baseOffset
+    this.entries = entries
     this.#entries = entries
     this.#readLast()
   }
@@ -57,12 +58,6 @@ export class OffsetIndex {
 
   get count(): number {
     return this.#entries.count
-  }
-  get memoryBytes(): number {
-    return this.#entries.memoryBytes
-  }
-  get unflushedBytes(): number {
-    return this.#entries.unflushedBytes
   }
   /** Whether all entries are in memory. `lookup` and `truncateTo` need that. */
   get isWhole(): boolean {
@@ -99,16 +94,6 @@ export class OffsetIndex {
     this.#readLast()
   }
 
-  /** A smaller index in the form of the file. With it, a search begins earlier. */
-  thinned(countMax: number): Buffer {
-    return this.#entries.thinned(countMax)
-  }
-
-  /** Frees the memory of the entries, which are in the file. */
-  unload(): void {
-    this.#entries.unload()
-  }
-
   /**
    * Loads the missing entries from the bytes of the file. Returns false, and changes nothing, if they are not valid.
    */
@@ -126,10 +111,6 @@ export class OffsetIndex {
       if (other.#position(i) > this.#lastPosition)
         this.append(other.#baseOffset + other.#relative(i), other.#position(i))
     }
-  }
-
-  flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
-    return this.#entries.flush(files, path)
   }
 
   verify(segmentBytes: number): void {

@@ -2,7 +2,8 @@
 import type { LogSettings } from '../settings.ts'
 import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
 import { OFFSET_ENTRY_BYTES } from './offset-index.ts'
-import type { IndexedBatch, Segment } from './segment.ts'
+import type { Segment } from './segment.ts'
+import type { IndexedBatch } from './segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from './time-index.ts'
 
 /** The largest position that the indexes can hold. */

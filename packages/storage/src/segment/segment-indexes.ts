@@ -119,10 +119,10 @@ export class SegmentIndexes {
     return this.offset.isWhole && this.time.isWhole
   }
   get memoryBytes(): number {
-    return this.offset.memoryBytes + this.time.memoryBytes
+    return this.offset.entries.memoryBytes + this.time.entries.memoryBytes
   }
   get unflushedBytes(): number {
-    return this.offset.unflushedBytes + this.time.unflushedBytes
+    return this.offset.entries.unflushedBytes + this.time.entries.unflushedBytes
   }
   /** −1 if no record has a timestamp. */
   get maxTimestamp(): number {
@@ -189,9 +189,9 @@ export class SegmentIndexes {
 
   /** Writes the new entries. The caller syncs and closes the returned files. */
   flush<File extends DiskFile>(files: IndexFiles<File>, paths: IndexPaths): File[] {
-    const offset = this.offset.flush(files, paths.offset)
+    const offset = this.offset.entries.flush(files, paths.offset)
     try {
-      return [offset, this.time.flush(files, paths.time)].filter((file) => file !== null)
+      return [offset, this.time.entries.flush(files, paths.time)].filter((file) => file !== null)
     } catch (error) {
       offset?.close()
       throw error
@@ -220,8 +220,8 @@ export class SegmentIndexes {
 
   /** Frees the memory of all entries, which are in the files. */
   unload(): void {
-    this.offset.unload()
-    this.time.unload()
+    this.offset.entries.unload()
+    this.time.entries.unload()
   }
 
   verify(segmentBytes: number): void {

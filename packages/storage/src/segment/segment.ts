@@ -28,17 +28,9 @@ import { indexesFromBatches } from './index-rebuild.ts'
 import type { LogFiles } from './log-files.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import type { ReadEnds } from './read-ends.ts'
-import {
-  type IndexedBatch,
-  type IndexesEnd,
-  indexedBatch,
-  SegmentIndexes,
-  type SegmentTimestamps,
-} from './segment-indexes.ts'
+import { type IndexedBatch, type IndexesEnd, SegmentIndexes, type SegmentTimestamps } from './segment-indexes.ts'
 import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
 import { cutTransactionIndex } from './transaction-index.ts'
-
-export { type IndexedBatch, indexedBatch, type SegmentTimestamps }
 
 /** With more new bytes of an index, the next write of batches also writes the index. */
 const UNFLUSHED_INDEX_BYTES_MAX = 64 * 1024

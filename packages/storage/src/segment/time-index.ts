@@ -13,9 +13,8 @@
  */
 
 import { assert, firstIndex } from '@ottla/base'
-import type { DiskFile } from '@ottla/base/disk'
 import { readTimestamp, writeTimestamp } from '@ottla/protocol/records'
-import { IndexEntries, type IndexFiles, isZeroFrom } from './index-entries.ts'
+import { IndexEntries, isZeroFrom, type StoredEntries } from './index-entries.ts'
 import type { LogFiles } from './log-files.ts'
 
 export const TIME_ENTRY_BYTES = 12
@@ -28,6 +27,7 @@ export interface TimeIndexEnd {
 }
 
 export class TimeIndex {
+  readonly entries: StoredEntries
   readonly #baseOffset: number
   readonly #entries: IndexEntries
   #lastTimestamp = -1
@@ -35,6 +35,7 @@ export class TimeIndex {
 
   constructor(baseOffset: number, entries = new IndexEntries(TIME_ENTRY_BYTES)) {
     this.#baseOffset = baseOffset
+    this.entries = entries
     this.#entries = entries
     this.#readLast()
   }
@@ -56,12 +57,6 @@ export class TimeIndex {
 
   get count(): number {
     return this.#entries.count
-  }
-  get memoryBytes(): number {
-    return this.#entries.memoryBytes
-  }
-  get unflushedBytes(): number {
-    return this.#entries.unflushedBytes
   }
   /** Whether all entries are in memory. `lookup` and `truncateTo` need that. */
   get isWhole(): boolean {
@@ -104,16 +99,6 @@ export class TimeIndex {
     this.#readLast()
   }
 
-  /** A smaller index in the form of the file. With it, a search begins earlier. */
-  thinned(countMax: number): Buffer {
-    return this.#entries.thinned(countMax)
-  }
-
-  /** Frees the memory of the entries, which are in the file. */
-  unload(): void {
-    this.#entries.unload()
-  }
-
   /**
    * Loads the missing entries from the bytes of the file. Returns false, and changes nothing, if they are not valid.
    */
@@ -128,10 +113,6 @@ export class TimeIndex {
   /** Adds the later entries that another index of the same segment has in memory. */
   addHeldOf(other: TimeIndex): void {
     for (let i = other.#entries.heldFrom; i < other.count; i++) this.maybeAppend(other.#timestamp(i), other.#offset(i))
-  }
-
-  flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
-    return this.#entries.flush(files, path)
   }
 
   verify(): void {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ReadLease } from '../log.ts'
+import type { ReadLease } from '../read-lease.ts'
 import { LogFixture } from '../testing/log-fixture.ts'
 import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, TailBudget, TailChunk } from './tail-budget.ts'
 

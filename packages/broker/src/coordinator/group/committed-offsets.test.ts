@@ -46,13 +46,13 @@ test('fetched offsets match the log below the high watermark, wherever that is',
     fc.property(fc.array(batch, { maxLength: 30 }), fc.array(fc.nat(3), { maxLength: 30 }), (batches, steps) => {
       const live = new GroupOffsets()
       const committed = new GroupOffsets()
-      committed.committed(Number.MAX_SAFE_INTEGER)
+      committed.uncommitted.committed(Number.MAX_SAFE_INTEGER)
       let highWatermark = 0
       for (const [index, each] of batches.entries()) {
         apply(live, each, index + 1)
         const next = Math.min(highWatermark + (steps[index] ?? 0), index + 1)
         while (highWatermark < next) apply(committed, batches[highWatermark]!, ++highWatermark)
-        live.committed(highWatermark)
+        live.uncommitted.committed(highWatermark)
         for (const groupId of GROUPS) {
           const { requiredHighWatermark } = live.reading(groupId, false)
           if (requiredHighWatermark <= highWatermark) assert.deepEqual(told(live, groupId), told(committed, groupId))

@@ -44,6 +44,7 @@ import { syncGroup } from './classic/sync-group.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { ConsumerHeartbeatCall } from './consumer/consumer-heartbeat.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'
+import { TopicWatch } from './consumer/topic-watch.ts'
 import { upgrade } from './consumer/upgrade-group.ts'
 import type { GroupEnvironment, ListedGroup, MachineEnvironment } from './group.ts'
 import {
@@ -101,6 +102,7 @@ export interface GroupMachineOptions {
 
 export class GroupMachine implements Machine {
   readonly #environment: GroupEnvironment
+  readonly #watch: TopicWatch
   readonly #groups: Groups
   readonly #offsets = new GroupOffsets()
   readonly #cleanup: Cleanup
@@ -113,9 +115,10 @@ export class GroupMachine implements Machine {
       image: () => environment.image(),
       settings: (groupId) => environment.settings(groupId),
       newUuid: () => environment.newUuid(),
-      requiredHighWatermark: (groupId) => this.#groups.requiredHighWatermark(groupId),
+      requiredHighWatermark: (groupId) => this.#groups.uncommitted.endOf(groupId),
     }
-    this.#groups = new Groups(this.#environment, options.initializeShares)
+    this.#watch = new TopicWatch(this.#environment.image())
+    this.#groups = new Groups(this.#environment, this.#watch, options.initializeShares)
     this.#cleanup = new Cleanup({
       groups: this.#groups.all,
       offsets: this.#offsets,
@@ -153,13 +156,13 @@ export class GroupMachine implements Machine {
   }
 
   highWatermarkMoved(offset: number): void {
-    this.#groups.committed(offset)
-    this.#offsets.committed(offset)
+    this.#groups.uncommitted.committed(offset)
+    this.#offsets.uncommitted.committed(offset)
   }
 
   loaded(nowMs: number): Step {
-    this.#groups.takeOver()
-    this.#offsets.takeOver()
+    this.#groups.uncommitted.takeOver()
+    this.#offsets.uncommitted.takeOver()
     return together([...this.#groups.all.values().map((group) => group.loaded(nowMs)), this.#cleanup.nextPass()])
   }
 
@@ -172,13 +175,13 @@ export class GroupMachine implements Machine {
   }
 
   imageChanged(change: ImageChange): Step {
-    this.#groups.imageChanged(change)
+    this.#watch.imageChanged(change)
     return this.#cleanup.imageChanged(change)
   }
 
   /** Replies about a group show only its members. So they wait for the records of these members, not for all records. */
   requiredHighWatermark(groupId: string): number {
-    return this.#groups.requiredHighWatermark(groupId)
+    return this.#groups.uncommitted.endOf(groupId)
   }
 
   /** JoinGroup. A new member creates the group, also in the place of an empty consumer or streams group. */
@@ -307,29 +310,29 @@ export class GroupMachine implements Machine {
 
   describe(groupId: string, apiVersion: number): StateRead<DescribedGroup> {
     const reply = describeClassic(this.#groups.get(groupId), groupId, apiVersion)
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   describeConsumer(groupId: string): StateRead<DescribedConsumerGroup> {
     const reply = describeConsumer(this.#groups.get(groupId), groupId)
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   isShareGroup(groupId: string): StateRead<boolean> {
     const reply = this.#groups.get(groupId)?.kind === 'share'
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   /** The partitions that a share group has begun to read. A group of another kind has none. */
   initializedShares(groupId: string): StateRead<TopicPartitions> {
     const group = this.#groups.get(groupId)
     const reply = group?.kind === 'share' ? group.initialized : NO_PARTITIONS
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   describeShare(groupId: string): StateRead<DescribedShareGroup> {
     const reply = describeShare(this.#groups.get(groupId), groupId)
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   describeStreams(
@@ -337,7 +340,7 @@ export class GroupMachine implements Machine {
     describe: (context: StreamsContext) => DescribedStreamsGroup,
   ): StateRead<DescribedStreamsGroup> {
     const reply = describeStreams(this.#groups.get(groupId), groupId, describe)
-    return { reply, requiredHighWatermark: this.#groups.requiredHighWatermark(groupId) }
+    return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
   delete(groupId: string, ticket: Ticket<DeletedGroup>): Step {

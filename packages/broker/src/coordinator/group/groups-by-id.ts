@@ -2,12 +2,11 @@
  * The groups of one machine, by id. Owns which groups exist and of which kind they are. `apply` alone creates and removes
  * them. A group that a request has created is kept when its first record is applied.
  */
-import type { ImageChange } from '@ottla/metadata'
 import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup, type ConsumerGroupParts } from './consumer/consumer-group.ts'
-import { TopicWatch } from './consumer/topic-watch.ts'
+import type { TopicWatch } from './consumer/topic-watch.ts'
 import { type GroupEnvironment, type ListedGroup, listedGroup } from './group.ts'
 import { type GroupRecord, groupIdOf } from './group-records.ts'
 import { ShareGroup, type ShareGroupParts } from './share/share-group.ts'
@@ -38,11 +37,13 @@ export class Groups {
    */
   #created: AnyGroup | null = null
   readonly #uncommitted = new Uncommitted<Before>()
+  /** By group id. `endOf` is the high watermark at which the present members are committed. Offsets do not count. */
+  readonly uncommitted: Pick<Uncommitted<Before>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
 
-  constructor(environment: GroupEnvironment, initializeShares: ShareGroupParts['initialize']) {
+  constructor(environment: GroupEnvironment, watch: TopicWatch, initializeShares: ShareGroupParts['initialize']) {
     this.#environment = environment
     this.#initializeShares = initializeShares
-    this.#watch = new TopicWatch(environment.image())
+    this.#watch = watch
   }
 
   get all(): ReadonlyMap<string, AnyGroup> {
@@ -51,19 +52,6 @@ export class Groups {
 
   get(groupId: string): AnyGroup | undefined {
     return this.#byId.get(groupId)
-  }
-
-  committed(offset: number): void {
-    this.#uncommitted.committed(offset)
-  }
-
-  takeOver(): void {
-    this.#uncommitted.takeOver()
-  }
-
-  /** The high watermark at which the present members of the group are committed. Offsets do not count. */
-  requiredHighWatermark(groupId: string): number {
-    return this.#uncommitted.endOf(groupId)
   }
 
   /** The committed state of each group. */
@@ -78,10 +66,6 @@ export class Groups {
       if (listed !== null) reply.push(listed)
     }
     return { reply, requiredHighWatermark }
-  }
-
-  imageChanged(change: ImageChange): void {
-    this.#watch.imageChanged(change)
   }
 
   /** A request has created the group. It is kept when its first record is applied: in this turn, or never if the log refuses it. */

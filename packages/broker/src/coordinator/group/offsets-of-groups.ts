@@ -65,6 +65,7 @@ export class GroupOffsets {
   #sequence = 0
   /** By group id. */
   readonly #uncommitted = new Uncommitted<OffsetsBefore>()
+  readonly uncommitted: Pick<Uncommitted<OffsetsBefore>, 'committed' | 'takeOver'> = this.#uncommitted
 
   /** The number of committed offsets. */
   get count(): number {
@@ -84,14 +85,6 @@ export class GroupOffsets {
   /** Whether any group has offsets of the topic, committed or in an open transaction. */
   hasTopic(name: string): boolean {
     return this.#committed.hasTopic(name) || this.#pending.values().some(({ offsets }) => offsets.hasTopic(name))
-  }
-
-  committed(offset: number): void {
-    this.#uncommitted.committed(offset)
-  }
-
-  takeOver(): void {
-    this.#uncommitted.takeOver()
   }
 
   /**

@@ -56,9 +56,10 @@ export class Replication implements AsyncDisposable {
   readonly cluster: PartitionCluster
   /** For throttled replicas. */
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
+  /** Tells the controller of logs that have failed, could not be opened, or need a later leader epoch. */
+  readonly failedLogReports: FailedLogReports
   readonly #options: ReplicationOptions
   readonly #fetchers: ReplicaFetchers
-  readonly #failedLogReports: FailedLogReports
   readonly #deadFollowerWatch: DeadFollowerWatch
   #lagTimer: Timer | null = null
   /**
@@ -73,7 +74,7 @@ export class Replication implements AsyncDisposable {
     const { cluster, image } = options
     this.#options = options
     this.#fetchers = new ReplicaFetchers({ ...options, ...cluster, quota: this.quotas.follower })
-    this.#failedLogReports = new FailedLogReports({ ...options, ...cluster })
+    this.failedLogReports = new FailedLogReports({ ...options, ...cluster })
     const address = (id: number) => addressOf(id, image(), options.config())
     this.#deadFollowerWatch = new DeadFollowerWatch({ ...options, ...cluster, address })
     const isrChanges = new IsrChanges({ ...options, ...cluster })
@@ -87,7 +88,7 @@ export class Replication implements AsyncDisposable {
       lowerCheckpoints: options.lowerCheckpoints,
       advanceLogStart: async (partition, offset) => void (await options.advanceLogStart(partition, offset)),
       logStartMoved: (partition) => this.#fetchers.changed(partition),
-      epochNeeded: () => this.logFailed(),
+      epochNeeded: () => this.failedLogReports.logFailed(),
     }
   }
 
@@ -96,7 +97,7 @@ export class Replication implements AsyncDisposable {
     // Once the log is open again, another `Partition` takes its place and follows.
     if (partition.isOffline || this.#isOver) return this.remove(partition)
     this.#fetchers.update(partition)
-    if (partition.isBehindCopy) this.logFailed()
+    if (partition.isBehindCopy) this.failedLogReports.logFailed()
     if (partition.image.replicas.length === 1) return
     this.#deadFollowerWatch.start()
     if (this.#lagTimer === null) this.#watchFollowers()
@@ -104,20 +105,6 @@ export class Replication implements AsyncDisposable {
 
   remove(partition: Partition): void {
     this.#fetchers.remove(partition)
-  }
-
-  /** A log of this broker has failed, could not be opened, or needs a later leader epoch. The controller is told. */
-  logFailed(): void {
-    this.#failedLogReports.logFailed()
-  }
-
-  /** See `FailedLogReports`. */
-  isLossTold(topicId: string, index: number): boolean {
-    return this.#failedLogReports.isLossTold(topicId, index)
-  }
-
-  logOpened({ topicId, index }: Partition): void {
-    this.#failedLogReports.logOpened(topicId, index)
   }
 
   /** All partitions have taken over the new image. */
@@ -133,7 +120,7 @@ export class Replication implements AsyncDisposable {
     this.#isOver = true
     this.#lagTimer?.cancel()
     this.#looksTimer?.cancel()
-    this.#failedLogReports[Symbol.dispose]()
+    this.failedLogReports[Symbol.dispose]()
     this.#deadFollowerWatch[Symbol.dispose]()
     await this.#fetchers[Symbol.asyncDispose]()
   }

@@ -51,7 +51,8 @@ interface Held extends Grant {
 
 export class Leases implements AsyncDisposable {
   readonly #options: LeasesOptions
-  readonly #time: SuspendAwareClock
+  /** The clock for the times of leases. */
+  readonly time: SuspendAwareClock
   readonly #leaseClock = new LeaseClock()
   readonly #held = new Map<number, Held>()
   #thread: BackgroundThread | null = null
@@ -59,17 +60,12 @@ export class Leases implements AsyncDisposable {
 
   constructor(options: LeasesOptions) {
     this.#options = options
-    this.#time = new SuspendAwareClock(options.clock)
+    this.time = new SuspendAwareClock(options.clock)
   }
 
   /** Starts the thread that renews leases. On a busy machine this can take as long as the time of the first lease. */
   prepare(): void {
     this.#thread ??= this.#startThread()
-  }
-
-  /** The clock for the times of leases. */
-  nowMs(): number {
-    return this.#time.nowMs()
   }
 
   hold(grant: Grant): Lease {
@@ -107,7 +103,7 @@ export class Leases implements AsyncDisposable {
 
   #isLive(held: Held): boolean {
     if (held.lost.signal.aborted) return false
-    if (this.#time.nowMs() < this.#leaseClock.endMs(held.slot)) return true
+    if (this.time.nowMs() < this.#leaseClock.endMs(held.slot)) return true
     this.#lose(held)
     return false
   }
@@ -116,7 +112,7 @@ export class Leases implements AsyncDisposable {
   #tick(): void {
     this.#timer?.cancel()
     for (const held of [...this.#held.values()]) this.#isLive(held)
-    this.#leaseClock.tick(this.#time.nowMs())
+    this.#leaseClock.tick(this.time.nowMs())
     const shortestMs = Math.min(...[...this.#held.values()].map(({ ttlMs }) => ttlMs))
     if (shortestMs !== Number.POSITIVE_INFINITY)
       this.#timer = this.#options.timers.after(shortestMs / TICKS, () => this.#tick())

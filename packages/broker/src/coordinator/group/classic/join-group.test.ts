@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ClassicHarness, errorOf, GROUP_ID, START_MS } from '../testing/classic-fixture.ts'
-import { testCaller } from '../testing/transcript.ts'
+import { ClassicHarness, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
+import { START_MS, testCaller } from '../testing/transcript.ts'
 import { PENDING_IDS_MAX } from './join-group.ts'
 
 test('a member of a missing group is unknown', () => {

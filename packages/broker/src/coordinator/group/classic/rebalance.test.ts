@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TimerStart } from '../../runtime/state-machine.ts'
-import { ClassicHarness, errorOf, START_MS } from '../testing/classic-fixture.ts'
+import { ClassicHarness, errorOf } from '../testing/classic-fixture.ts'
+import { START_MS } from '../testing/transcript.ts'
 
 test('the first join phase of an empty group waits for the initial delay, however soon all have joined', () => {
   const harness = new ClassicHarness()

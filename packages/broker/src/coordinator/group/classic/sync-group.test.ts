@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ClassicHarness, errorOf, GROUP_ID, START_MS } from '../testing/classic-fixture.ts'
-import { TestTicket, testCaller } from '../testing/transcript.ts'
+import { ClassicHarness, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
+import { START_MS, TestTicket, testCaller } from '../testing/transcript.ts'
 import type { SyncReply } from './classic-replies.ts'
 import { syncGroup } from './sync-group.ts'
 

@@ -18,10 +18,9 @@ import type {
 import type { Caller } from '../group.ts'
 import { GroupMachine } from '../group-machine.ts'
 import type { GroupRecordValue } from '../group-records.ts'
-import { START_MS, TestEnvironment, TestTicket, Transcript, testCaller } from './transcript.ts'
+import { TestEnvironment, TestTicket, Transcript, testCaller } from './transcript.ts'
 
 export const GROUP_ID = 'g'
-export { START_MS }
 
 /** The machine must not remove empty groups while a test lets time pass. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER

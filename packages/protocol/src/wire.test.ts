@@ -1,15 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  byReferenceBytesMin,
-  DecodeError,
-  EncodeError,
-  elementsMax,
-  Reader,
-  stringBytesMax,
-  Writer,
-  ZERO_UUID,
-} from './bytes.ts'
+import { Reader } from './reader.ts'
+import { byReferenceBytesMin, DecodeError, EncodeError, elementsMax, stringBytesMax, ZERO_UUID } from './wire.ts'
+import { Writer } from './writer.ts'
 
 const hexOf = (write: (writer: Writer) => void): string => {
   const writer = new Writer(1)
