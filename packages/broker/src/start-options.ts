@@ -60,7 +60,7 @@ export interface StartOptions {
   readonly ports?: Partial<BrokerPorts>
 }
 
-/** @internal */
+/** What the host of services gives a broker. */
 export interface HttpServices {
   /** For HTTP requests at the listener for clients with this name. Without a name: for other paths than the broker's own at `http`. */
   answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
