@@ -9,7 +9,7 @@ import { OTTLA_OF_SOURCES, REPOSITORY } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 /** Raise it only for code that each broker needs to become ready. All other code can be loaded with the first use. */
-const FILES_MAX = 660
+const FILES_MAX = 630
 
 /** Code that a broker loads when a setting, an option or a request needs it. */
 const LATER = [
