@@ -93,3 +93,26 @@ test('after the member has left, the error is the lost partition, although a han
   await assert.rejects(settled(time, flush(), 1000), { error: 'ILLEGAL_GENERATION' })
   await settled(time, reading, 20_000)
 })
+
+for (const cause of ['a rebalance', 'leave'] as const) {
+  test(`records that onRevoked has discarded during ${cause} are not committed by a timer, however often it tries`, async () => {
+    const { time, script, consumer, collected, flush, id } = await collecting(async () => {
+      collected.length = 0
+      await time.sleep(5000)
+    })
+    const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
+    await time.run(1000)
+    if (cause === 'leave') void consumer.leave()
+    else {
+      script.assigned = []
+      script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    }
+    await time.run(4000)
+    assert.equal(collected.length, 0)
+    const attempt = () => settled(time, flush(), 100).catch((error: Error) => error.message)
+    const outcomes = [await attempt(), await attempt()]
+    assert.deepEqual(Object.fromEntries(id.offsets), {})
+    for (const outcome of outcomes) assert.match(String(outcome), /lost "t-0"/)
+    await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
+  })
+}

@@ -118,6 +118,11 @@ export class OwnedPartition implements GroupPartition {
     this.release()
   }
 
+  /** Whether `onRevoked` or `onLost` was called for the partition. */
+  get isRevoked(): boolean {
+    return this.#isRevoked
+  }
+
   /** Returns false if the application was already notified that the partition is revoked or lost. */
   revoke(): boolean {
     if (this.#isRevoked || this.progress.isLost) return false

@@ -58,6 +58,7 @@ export class TransactionOffsets {
     if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
+    if (sending.given === undefined && !isInCallback()) this.#checkNoneIsRevoked()
     // Handlers may continue between two attempts. The transaction lacks the output of their records.
     const atCall = partitions.all.map((owned) => ({
       owned,
@@ -100,6 +101,12 @@ export class TransactionOffsets {
       `Cannot send offsets of group "${group}" to a transaction from outside of the running handler: ` +
         "it is unknown whether the transaction includes its record; give the handler's context, or the offsets",
     )
+  }
+
+  /** The member keeps a partition until its callback has ended, and the callback may have discarded the output of its records. */
+  #checkNoneIsRevoked(): void {
+    const revoked = this.#options.partitions.all.find((one) => one.isRevoked && one.progress.hasUncommittedRecords)
+    if (revoked !== undefined) throw this.#lost(revoked)
   }
 
   /**
