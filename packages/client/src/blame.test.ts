@@ -25,6 +25,11 @@ test("a broker's error blames the record only if it is about the record", () => 
   )
 })
 
+test('an admin call with wrong arguments is not retried forever', () => {
+  for (const name of ['TOPIC_ALREADY_EXISTS', 'INVALID_CONFIG', 'INVALID_PARTITIONS', 'NON_EMPTY_GROUP'] as const)
+    assert.equal(blameOf(new ProtocolError(name)), 'record')
+})
+
 test("an application's error takes the blame of its cause, unless it has its own", () => {
   const cause = new errors.ProducerFencedError('fenced')
   assert.equal(blameOf(new Error('cannot bill', { cause: new AggregateError([cause]) })), 'fatal')
