@@ -1,5 +1,8 @@
 /** `kafka.queue` and `ottla queue` with Ottla's broker. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
@@ -11,6 +14,7 @@ import { type ClientEvent, formats, openClient } from '@ottla/client'
 import { ProducerFencedError, SchemaRegistryError } from '@ottla/client/errors'
 import { Kafka } from '@ottla/client/kafka'
 import type { Job, WorkOptions } from '@ottla/client/queue'
+import { SchemaRegistry } from '@ottla/client/registry'
 
 const NO_BACKOFF = { firstMs: 1, maxMs: 1 }
 const DAY_MS = 24 * 3_600_000
@@ -71,7 +75,7 @@ async function fixture(settings: Record<string, string> = {}) {
     return code === 0 ? text : `exit code ${code}: ${text}`
   }
   const dispose = () => stack[Symbol.asyncDispose]()
-  return { kafka, connect, queue, events, work, take, fail, letters, ottla, [Symbol.asyncDispose]: dispose }
+  return { broker, kafka, connect, queue, events, work, take, fail, letters, ottla, [Symbol.asyncDispose]: dispose }
 }
 
 test('jobs that are added before the first worker run, and delayed ones when they are due', async () => {
@@ -138,6 +142,26 @@ test('an outage of the schema registry uses up no attempt', async () => {
   const working = queue.work(({ attempt }) => handled.resolve(attempt), { attempts: 1, backoff: NO_BACKOFF })
   assert.equal(await handled.promise, 1)
   await Promise.all([working, it.kafka.close()])
+})
+
+test('a job whose schema id the registry does not know gets all its attempts', async () => {
+  await using it = await fixture()
+  await using server = createServer((_, response) => response.writeHead(404).end('{"error_code":40403}'))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const registry = new SchemaRegistry({ url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` })
+  await it.kafka.queue('mails', { value: formats.bytes }).add(Buffer.from('000000000700', 'hex'))
+  const seen: string[] = []
+  const dead = deferred<void>()
+  const onEvent = ({ type }: ClientEvent): void => {
+    if (type === 'record-released' || type === 'job-dead') seen.push(type)
+    if (type === 'job-dead') dead.resolve()
+  }
+  await using kafka = new Kafka({ brokers: it.broker.bootstrap, onEvent })
+  const queue = kafka.queue('mails', { value: registry.avro<string>('"string"') })
+  const working = queue.work(() => {}, { attempts: 3, backoff: NO_BACKOFF })
+  await dead.promise
+  assert.deepEqual(seen, ['record-released', 'record-released', 'job-dead'])
+  await Promise.all([working, kafka.close()])
 })
 
 test('a fatal error ends the worker, and its job keeps all attempts', async () => {

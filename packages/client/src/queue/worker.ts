@@ -12,11 +12,11 @@ import type { Client } from '../client.ts'
 import { messageOf } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
 import { ShareConsumer } from '../consumer/share-consumer.ts'
-import { DisposedError } from '../errors.ts'
+import { DisposedError, SchemaRegistryError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
 import type { Producer } from '../producer/producer.ts'
 import { type Backoff, backoffMs } from '../retry.ts'
-import type { DecodedRecord } from '../typed-topic.ts'
+import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { letterOf } from './dead-job.ts'
 
 /** What the handler of a queue gets. */
@@ -146,7 +146,7 @@ export class Worker<Value> {
     try {
       const { error, value } = await this.#parts.decode(record)
       // No other attempt would decode it.
-      isLast ||= error !== null || record.value === null
+      isLast ||= error === null ? record.value === null : !isSchemaUnknown(error)
       if (error !== null) throw error
       if (record.value === null) throw new TypeError('The job has no value')
       await this.#attempt(record, value as Value)
@@ -183,6 +183,11 @@ export class Worker<Value> {
     client.events.tell({ type: 'job-dead', queue, partition, offset, error })
     await producer.send(deadTopic, letterOf(record, { group: queue, error: cause })).catch(() => record.reject())
   }
+}
+
+/** A replica of the registry may not have a new schema yet. */
+function isSchemaUnknown({ cause }: DecodingError): boolean {
+  return cause instanceof Error && cause.cause instanceof SchemaRegistryError && cause.cause.code === 'unknown'
 }
 
 class DeliveredJob<Value> implements Job<Value> {

@@ -157,8 +157,11 @@ export class RegistryFormat implements LateFormat<unknown> {
         })
       }
       const isUnknown = error instanceof SchemaRegistryError && error.code === 'unknown'
-      // With the registry's error as its cause, the record would not be to blame, and never become a dead letter.
-      if (isUnknown) throw new FormatError(`the registry has no schema ${nameOf(path)}`)
+      if (isUnknown) {
+        // With the blame of its cause, the record would never become a dead letter.
+        const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
+        throw Object.assign(unknown, { blame: 'record' })
+      }
       throw error instanceof SchemaRegistryError
         ? error
         : new FormatError(`${nameOf(path)}: ${textOf(error)}`, { cause: error })
