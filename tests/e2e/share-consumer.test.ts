@@ -9,7 +9,7 @@ import { Kafka } from '@ottla/client/kafka'
 const JOBS = Array.from({ length: 50 }, (_, i) => `job ${i}`)
 
 /** A broker with a topic of jobs, and a group that begins with the first one. */
-async function world(values: readonly string[] = JOBS, settings: Record<string, string> = {}) {
+async function fixture(values: readonly string[] = JOBS, settings: Record<string, string> = {}) {
   const broker = await Broker.start({ storage: 'memory', port: 0, settings })
   const events: ClientEvent[] = []
   const kafka = new Kafka({ brokers: broker.bootstrap, onEvent: (event) => events.push(event) })
@@ -27,7 +27,7 @@ async function world(values: readonly string[] = JOBS, settings: Record<string, 
 }
 
 test('each job goes to one worker, and one whose handler fails is tried again', async () => {
-  await using queue = await world()
+  await using queue = await fixture()
   const done: string[] = []
   const failed = new Set<string>()
   const all = new AbortController()
@@ -54,7 +54,7 @@ test('each job goes to one worker, and one whose handler fails is tried again', 
 })
 
 test('a program decides on each record, and what it has not settled goes to the next member', async () => {
-  await using queue = await world(['a', 'b', 'c', 'd'])
+  await using queue = await fixture(['a', 'b', 'c', 'd'])
   const seen = async (settle: (value: string, deliveryCount: number) => 'accept' | 'release' | 'reject' | null) => {
     await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
     const values: string[] = []
@@ -79,7 +79,7 @@ test('a program decides on each record, and what it has not settled goes to the 
 
 test('a handler keeps its record for longer than a lock lasts', async () => {
   const short = { 'group.share.min.record.lock.duration.ms': '3000', 'group.share.record.lock.duration.ms': '3000' }
-  await using queue = await world(['slow'], short)
+  await using queue = await fixture(['slow'], short)
   const stop = new AbortController()
   let deliveries = 0
   const work = async () => {
@@ -99,7 +99,7 @@ test('a handler keeps its record for longer than a lock lasts', async () => {
 })
 
 test('a group that cannot be joined ends the calls that read', async () => {
-  await using queue = await world([])
+  await using queue = await fixture([])
   const { promise: assigned, resolve: onAssigned } = deferred<void>()
   await using _ = await queue.kafka.consumer({ group: 'workers', topics: ['jobs'], onAssigned: () => onAssigned() })
   await assigned
@@ -111,7 +111,7 @@ test('a group that cannot be joined ends the calls that read', async () => {
 })
 
 test('a failed job comes back after its backoff, and its handler is free meanwhile', async () => {
-  await using queue = await world(['a', 'b'])
+  await using queue = await fixture(['a', 'b'])
   await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   const [counts, stop]: [number[], AbortController] = [[], new AbortController()]
   const handler = ({ deliveryCount }: { deliveryCount: number }): void => {
@@ -123,7 +123,7 @@ test('a failed job comes back after its backoff, and its handler is free meanwhi
 })
 
 test('an error of the backoff function ends forEach, and its job is released', async () => {
-  await using queue = await world(['a'])
+  await using queue = await fixture(['a'])
   await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   const [handler, backoffMs] = [() => assert.fail('not now'), () => assert.fail('no such entry')]
   await assert.rejects(worker.forEach(handler, { concurrency: 2, backoffMs }), /no such entry/)
@@ -132,7 +132,7 @@ test('an error of the backoff function ends forEach, and its job is released', a
 })
 
 test('the lag of a share group leaves out the finished jobs after a delayed one', async () => {
-  await using queue = await world([])
+  await using queue = await fixture([])
   const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]
   // The group has a share setting and no member yet.
   await admin.alterGroupOffsets('workers', { offsets: [{ topic: 'jobs', partition: 0, offset: 0 }] })

@@ -5,7 +5,7 @@
  * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` asks without any right.
  */
 
-import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import type { ServedApi } from '@ottla/broker/testing/internals.ts'
 import { type LargeRequest, largeRequests } from '@ottla/broker/testing/large-requests.ts'
 import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
@@ -26,10 +26,10 @@ for (const served of await loadedApis()) {
 }
 
 async function measure({ api, versions }: ServedApi, { path, request }: LargeRequest): Promise<void> {
-  await using world = await StillWorld.start({ settings: rights === 'denied' ? NO_RIGHTS : {} })
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start({ settings: rights === 'denied' ? NO_RIGHTS : {} })
+  const client = await fixture.connect()
   const bytes = requestBytes(api, versions[1], request as never)
-  const { time } = world
+  const { time } = fixture
   const turn = time.turn.bind(time)
   let lastMs = processorMs()
   let longestMs = 0

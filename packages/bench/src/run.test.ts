@@ -20,7 +20,7 @@ const UNHURRIED: Timers = {
 }
 
 /** Two contestants that are both our broker, in this process, and everything that befell them. */
-class World implements Disposable {
+class Fixture implements Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'ottla-bench-run-'))
   readonly events: string[] = []
   readonly stop = new AbortController()
@@ -92,9 +92,9 @@ function groupOf(...rows: Row[]): Group[] {
 }
 
 test('contestants alternate on every row while the other is suspended, and the order is reversed each time', async () => {
-  using world = new World()
-  const [result] = await runGroups(groupOf(world.row('a')), world.options({ repeat: 2 }))
-  assert.deepEqual(world.events, [
+  using fixture = new Fixture()
+  const [result] = await runGroups(groupOf(fixture.row('a')), fixture.options({ repeat: 2 }))
+  assert.deepEqual(fixture.events, [
     ...['ottla starts', 'ottla a', 'ottla SIGSTOP', 'kafka starts', 'kafka a'],
     ...['kafka a', 'kafka SIGSTOP', 'ottla SIGCONT', 'ottla a'],
     ...['ottla ends', 'kafka ends'],
@@ -106,16 +106,16 @@ test('contestants alternate on every row while the other is suspended, and the o
 })
 
 test('a failed row ends its process, and the next row gets a new one', async () => {
-  using world = new World()
-  const fails = world.row('fails', () => {
+  using fixture = new Fixture()
+  const fails = fixture.row('fails', () => {
     throw new Error('no good')
   })
-  const options = world.options()
-  const results = await runGroups(groupOf(fails, world.row('b')), {
+  const options = fixture.options()
+  const results = await runGroups(groupOf(fails, fixture.row('b')), {
     ...options,
     contestants: [options.contestants[0]!],
   })
-  assert.deepEqual(world.events, [
+  assert.deepEqual(fixture.events, [
     ...['ottla starts', 'ottla fails', 'ottla ends'],
     ...['ottla starts', 'ottla b', 'ottla ends'],
   ])
@@ -124,22 +124,22 @@ test('a failed row ends its process, and the next row gets a new one', async () 
 })
 
 test('an interrupted run ends every process and runs nothing more', async () => {
-  using world = new World()
-  const interrupts = world.row('interrupts', (name) => {
-    if (name === 'kafka') world.stop.abort(new Error('enough'))
+  using fixture = new Fixture()
+  const interrupts = fixture.row('interrupts', (name) => {
+    if (name === 'kafka') fixture.stop.abort(new Error('enough'))
   })
-  await assert.rejects(runGroups(groupOf(interrupts, world.row('b')), world.options()), /enough/)
-  assert.deepEqual(world.events.slice(-2).toSorted(), ['kafka ends', 'ottla ends'])
-  assert.ok(!world.events.some((event) => event.endsWith(' b')))
+  await assert.rejects(runGroups(groupOf(interrupts, fixture.row('b')), fixture.options()), /enough/)
+  assert.deepEqual(fixture.events.slice(-2).toSorted(), ['kafka ends', 'ottla ends'])
+  assert.ok(!fixture.events.some((event) => event.endsWith(' b')))
 })
 
 test('a row for one contestant does not run against others, and brokers are suspended while a row uses its own', async () => {
-  using world = new World()
-  const alone: Row = { ...world.row('alone'), contestants: ['kafka'] }
-  const { partitions: _none, ...own } = world.row('own')
+  using fixture = new Fixture()
+  const alone: Row = { ...fixture.row('alone'), contestants: ['kafka'] }
+  const { partitions: _none, ...own } = fixture.row('own')
   const groups: Group[] = [...groupOf(alone), { name: 'bare', hasBroker: false, rows: [own] }]
-  await runGroups(groups, world.options())
-  assert.deepEqual(world.events, [
+  await runGroups(groups, fixture.options())
+  assert.deepEqual(fixture.events, [
     ...['kafka starts', 'kafka alone', 'kafka SIGSTOP'],
     ...['ottla own', 'kafka own', 'kafka ends'],
   ])

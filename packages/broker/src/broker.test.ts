@@ -8,7 +8,7 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { BatchBuilder, batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
 import { Broker } from './broker.ts'
-import { httpGet } from './testing/memory-broker.ts'
+import { httpGet } from './testing/http-get.ts'
 import { minimalRequest } from './testing/minimal-requests.ts'
 import { RawClient } from './testing/raw-client.ts'
 

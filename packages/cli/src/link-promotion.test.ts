@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import type { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import type { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { LinkedClusters, SECURED_LOGIN } from '@ottla/broker/testing/linked-clusters.ts'
 import type { Client } from '@ottla/client'
 import * as admin from '@ottla/client/admin'
@@ -196,7 +196,7 @@ class Migration {
   }
 }
 
-async function factsOf(client: Client, { broker }: StillWorld): Promise<string[]> {
+async function factsOf(client: Client, { broker }: BrokerFixture): Promise<string[]> {
   const facts: string[] = []
   for (const partition of broker.partitions().filter(({ topicName }) => topicName.startsWith('t-'))) {
     const { topicName: name, index, logStartOffset, logEndOffset, log } = partition

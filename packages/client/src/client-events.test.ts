@@ -7,9 +7,9 @@ import type { ClientEvent } from './client-events.ts'
 import { ProcessingTimeoutError } from './errors.ts'
 import { Kafka } from './kafka.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { classicWorld, places } from './testing/group-fixture.ts'
+import { classicFixture, places } from './testing/group-fixture.ts'
 
-async function world() {
+async function fixture() {
   const cluster = await fakeCluster()
   const log = new FakeLog()
   let refusals = 0
@@ -42,7 +42,7 @@ async function world() {
 }
 
 test('a program learns of connections, repeated sends and throttling, and counters say how much was sent', async () => {
-  const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await world()
+  const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
   throttle(50)
@@ -62,7 +62,7 @@ test('a program learns of connections, repeated sends and throttling, and counte
 })
 
 test('a lost connection with requests under way is a warning', async () => {
-  const { time, producer, broker, events } = await world()
+  const { time, producer, broker, events } = await fixture()
   broker.on(Produce, () => 'hang-up')
   const failure = assert.rejects(producer.send('t', { value: 'a' }))
   await time.run(10)
@@ -75,7 +75,7 @@ test('a group tells of its rebalances, and why a consumer has left it', async ()
   const heard: ClientEvent[] = []
   const listen = (message: unknown): void => void heard.push(message as ClientEvent)
   subscribe('ottla:client', listen)
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   const reading = assert.rejects(
@@ -101,7 +101,7 @@ test('the channel ottla:client has the events of all clients', async () => {
   const heard: unknown[] = []
   const listen = (message: unknown): void => void heard.push(message)
   subscribe('ottla:client', listen)
-  const { time, kafka } = await world()
+  const { time, kafka } = await fixture()
   await settled(time, kafka.close())
   unsubscribe('ottla:client', listen)
   const [{ clientId, type }] = heard as [{ clientId: string; type: string }]

@@ -16,7 +16,7 @@ import {
 } from './errors.ts'
 import { FakeBroker, metadataAnswer, settled } from './testing/fake-broker.ts'
 
-async function world() {
+async function fixture() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('broker'), 9092)
@@ -37,7 +37,7 @@ async function world() {
 const question = { topics: [{ name: 't' }] }
 
 test('the highest version that both sides speak is used, within the bounds of the caller', async () => {
-  const { broker, opened } = await world()
+  const { broker, opened } = await fixture()
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }), [1, 9])
   const connection = await opened()
   assert.equal(connection.versionOf(Metadata), 9)
@@ -47,7 +47,7 @@ test('the highest version that both sides speak is used, within the bounds of th
 })
 
 test('a broker that does not know our ApiVersions is asked again in the version that it names', async () => {
-  const { broker, opened } = await world()
+  const { broker, opened } = await fixture()
   broker.on(ApiVersions, () => ({ errorCode: 0, apiKeys: [{ apiKey: 3, minVersion: 0, maxVersion: 4 }] }), [0, 2])
   const connection = await opened()
   assert.deepEqual(
@@ -58,7 +58,7 @@ test('a broker that does not know our ApiVersions is asked again in the version 
 })
 
 test('pipelined requests get their own answers, also where correlation ids wrap around', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   broker.on(Metadata, ({ topics }) => metadataAnswer({ names: topics!.map(({ name }) => name!), partitions: 1 }))
   const connection = await opened({ firstCorrelationId: 0x7fff_ffff - 10 })
   const names = Array.from({ length: 50 }, (_, index) => `t${index}`)
@@ -70,7 +70,7 @@ test('pipelined requests get their own answers, also where correlation ids wrap 
 })
 
 test('no more requests are under way than inFlightMax, and one beyond waitingMax is refused', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened({ inFlightMax: 2, waitingMax: 1 })
   const requests = Array.from({ length: 4 }, () => connection.request(Metadata, question))
@@ -87,7 +87,7 @@ test('no more requests are under way than inFlightMax, and one beyond waitingMax
 })
 
 test('a lost connection fails everything that is pending, and everything after it', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => 'hang-up')
   const connection = await opened()
   const both = [connection.request(Metadata, question), connection.request(Metadata, question)]
@@ -99,7 +99,7 @@ test('a lost connection fails everything that is pending, and everything after i
 })
 
 test('the time for which a broker reads nothing because of a quota is not counted as silence', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   let readsAtMs = 0
   broker.on(Metadata, async () => {
@@ -116,7 +116,7 @@ test('the time for which a broker reads nothing because of a quota is not counte
 })
 
 test('a request without an answer in its time fails by name and closes the connection', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened()
   const request = connection.request(Metadata, question, { timeoutMs: 500.4 })
@@ -133,7 +133,7 @@ test('a request without an answer in its time fails by name and closes the conne
 })
 
 test('a request that has no answer is waited for in the same way until its bytes are taken', async () => {
-  const { time, network, broker, opened } = await world()
+  const { time, network, broker, opened } = await fixture()
   broker.on(Produce, () => null)
   const connection = await opened({ inFlightMax: 1 })
   const produce = { transactionalId: null, acks: 0, timeoutMs: 0, topicData: [] }
@@ -154,7 +154,7 @@ test('a request that has no answer is waited for in the same way until its bytes
 })
 
 test('an aborted request gives up its answer, and later answers still find their requests', async () => {
-  const { time, broker, opened } = await world()
+  const { time, broker, opened } = await fixture()
   broker.on(Metadata, ({ topics }) => metadataAnswer({ names: [topics![0]!.name!], partitions: 1 }))
   const connection = await opened()
   const abort = new AbortController()
@@ -167,7 +167,7 @@ test('an aborted request gives up its answer, and later answers still find their
 })
 
 test('a broker that accepts and stays silent is given up after connectTimeoutMs', async () => {
-  const { time, broker, open } = await world()
+  const { time, broker, open } = await fixture()
   broker.on(ApiVersions, () => null)
   const failure = assert.rejects(open({ connectTimeoutMs: 1000 }), RequestTimeoutError)
   await time.run(1000)
@@ -175,7 +175,7 @@ test('a broker that accepts and stays silent is given up after connectTimeoutMs'
 })
 
 test("a server that does not speak Kafka's protocol closes the connection with an error that says so", async () => {
-  const { time, network, open } = await world()
+  const { time, network, open } = await fixture()
   await network.join('web').listen({
     host: '',
     port: 80,
@@ -195,7 +195,7 @@ test("a server that does not speak Kafka's protocol closes the connection with a
 })
 
 /** A host `line:9092` that passes all that `broker` answers on, ten bytes each 100 ms, until `isCut`. */
-async function slowLine({ time, network }: Awaited<ReturnType<typeof world>>): Promise<{ isCut: boolean }> {
+async function slowLine({ time, network }: Awaited<ReturnType<typeof fixture>>): Promise<{ isCut: boolean }> {
   const state = { isCut: false }
   const host = network.join('line')
   const accept = (near: Connection): void => {
@@ -224,7 +224,7 @@ async function slowLine({ time, network }: Awaited<ReturnType<typeof world>>): P
 }
 
 test('a long answer on a slow line is waited for while its bytes come, and given up when they stop', async () => {
-  const it = await world()
+  const it = await fixture()
   const names = Array.from({ length: 20 }, (_, index) => `topic ${index}`)
   it.broker.on(Metadata, () => metadataAnswer({ names, partitions: 1 }))
   const line = await slowLine(it)

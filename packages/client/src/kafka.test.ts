@@ -9,9 +9,9 @@ import { openClient } from './client.ts'
 import { BrokersUnreachableError, DisposedError } from './errors.ts'
 import { Kafka, type KafkaOptions } from './kafka.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { classicWorld, places } from './testing/group-fixture.ts'
+import { classicFixture, places } from './testing/group-fixture.ts'
 
-async function world(options: Partial<KafkaOptions> = {}) {
+async function fixture(options: Partial<KafkaOptions> = {}) {
   const cluster = await fakeCluster()
   cluster.broker.on(Produce, () => {
     const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 7 }]
@@ -21,7 +21,7 @@ async function world(options: Partial<KafkaOptions> = {}) {
 }
 
 test('all that one Kafka gives shares a client, which the first call opens', async () => {
-  const { time, kafka, broker } = await world()
+  const { time, kafka, broker } = await fixture()
   assert.equal(broker.asked.length, 0)
   const [producer, admin, client] = await settled(time, Promise.all([kafka.producer(), kafka.admin(), kafka.client()]))
   assert.equal(await settled(time, kafka.client()), client)
@@ -37,7 +37,7 @@ test('all that one Kafka gives shares a client, which the first call opens', asy
 })
 
 test('closing delivers the records of all producers, and then refuses further work', async () => {
-  const { time, kafka } = await world()
+  const { time, kafka } = await fixture()
   const producer = await settled(time, kafka.producer({ lingerMs: 5000 }))
   const sending = producer.send('t', { value: 'x' })
   await settled(time, kafka.close())
@@ -52,7 +52,7 @@ function textOf(batch: Buffer): string {
 }
 
 test('closing ends consumers before producers, so that the last handler can still send', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const values: string[] = []
   it.broker.on(Produce, ({ topicData }) => {

@@ -9,7 +9,7 @@ import { createTopics } from './admin.ts'
 import { openClient } from './client.ts'
 import { Producer } from './producer/producer.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { transactionWorld } from './testing/transaction-fixture.ts'
+import { transactionFixture } from './testing/transaction-fixture.ts'
 
 test('records are acknowledged while the cluster takes its time to create a topic', async () => {
   const { time, broker, open } = await fakeCluster()
@@ -29,7 +29,7 @@ test('records are acknowledged while the cluster takes its time to create a topi
 })
 
 test('records are acknowledged while the first records of a transaction wait for its coordinator', async () => {
-  const { time, broker, client, producer } = await transactionWorld(2)
+  const { time, broker, client, producer } = await transactionFixture(2)
   const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 0 }]
   broker.on(Produce, async ({ transactionalId }) => {
     if (transactionalId !== null) await Promise.withResolvers<void>().promise
@@ -54,7 +54,7 @@ test('the main lane, which carries commits and heartbeats, is served while a Pro
 
 for (const version of [1, 2] as const) {
   test(`version ${version}: closing a producer aborts its transaction while its Produce waits for replicas`, async () => {
-    const { time, broker, client, producer } = await transactionWorld(version)
+    const { time, broker, client, producer } = await transactionFixture(version)
     broker.on(Produce, () => Promise.withResolvers<null>().promise)
     const before = client.connections.openCount
     producer.transaction((tx) => tx.send('t', { partition: 0, value: 'x' })).catch(() => {})
@@ -112,7 +112,7 @@ test('a lane that is closed while it connects leaves no connection behind', asyn
 })
 
 test('a closed producer stays a part of its client until its abort has ended, so that closing the client waits for it', async () => {
-  const { time, broker, client, producer } = await transactionWorld(2)
+  const { time, broker, client, producer } = await transactionFixture(2)
   for (const api of [Produce, EndTxn]) broker.on(api, () => Promise.withResolvers<null>().promise)
   producer.transaction((tx) => tx.send('t', { partition: 0, value: 'x' })).catch(() => {})
   await time.run(100)

@@ -5,7 +5,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import type { LateFormat } from './formats.ts'
 import { settled } from './testing/fake-broker.ts'
-import { transactionWorld } from './testing/transaction-fixture.ts'
+import { transactionFixture } from './testing/transaction-fixture.ts'
 import { TypedTopic } from './typed-topic.ts'
 
 /** Waits for each value that begins with `?`, as for a schema that is not known yet. */
@@ -66,7 +66,7 @@ test('a record whose schema is known does not overtake one whose schema is not',
 
 test('a transaction waits for records that are still being encoded', async () => {
   const { format, topic } = slowTopic()
-  const { time, producer, id } = await transactionWorld(2, { lingerMs: 1000 })
+  const { time, producer, id } = await transactionFixture(2, { lingerMs: 1000 })
   const done = producer.transaction((transaction) => {
     for (const value of ['?', 'b']) void topic.send(transaction, { value })
   })
@@ -79,7 +79,7 @@ test('a transaction waits for records that are still being encoded', async () =>
 
 test('a transaction fails with a record that cannot be encoded, and leaves none to the next one', async () => {
   const { format, topic } = slowTopic()
-  const { time, producer, id } = await transactionWorld(2)
+  const { time, producer, id } = await transactionFixture(2)
   for (const value of ['?', 'bad']) {
     const failed = producer.transaction((transaction) => void topic.send(transaction, { value }))
     failed.catch(() => {})

@@ -13,7 +13,7 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 const NEXT = { nodeId: 2, host: 'next', port: 9092 }
 
 /** Broker 1 is known to lead; 2 does, and nobody tells but 1 with its refusals. What was asked is `<broker> <api>`. */
-async function world(hint: { leaderId: number; leaderEpoch: number } = { leaderId: 2, leaderEpoch: 1 }) {
+async function fixture(hint: { leaderId: number; leaderEpoch: number } = { leaderId: 2, leaderEpoch: 1 }) {
   const cluster = await fakeCluster()
   const next = await FakeBroker.start(cluster.network.join('next'), 9092)
   const [log, asked] = [new FakeLog(), [] as string[]]
@@ -58,14 +58,14 @@ function record(): Buffer {
 }
 
 test('a producer that is told the leader sends again there at once', async () => {
-  const w = await world()
+  const w = await fixture()
   const producer = new Producer(w.client)
   await settled(w.time, producer.send('t', { value: 'v' }))
   assert.deepEqual(w.asked, ['1 Produce', '2 Produce'])
 })
 
 test('several batches that were refused at one time all go to the leader at once, in order', async () => {
-  const w = await world()
+  const w = await fixture()
   const producer = new Producer(w.client, { batchBytesMax: 100, lingerMs: 1 })
   const sends = Array.from({ length: 4 }, (_, i) => producer.send('t', { value: `${i}`.repeat(60) }))
   await settled(w.time, Promise.all(sends), 2)
@@ -77,7 +77,7 @@ test('several batches that were refused at one time all go to the leader at once
 
 test('a consumer that is told the leader asks there at once, with either error', async () => {
   for (const error of ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'] as const) {
-    const w = await world()
+    const w = await fixture()
     w.state.error = error
     const fetcher = new Fetcher(w.client, {})
     fetcher.add([new PartitionPosition({ topic: 't', partition: 0, offset: 0, untilOffset: 1 })])
@@ -92,7 +92,7 @@ test('a hint that is not newer, or names no leader, causes no endless requests',
     { leaderId: 2, leaderEpoch: -1 },
     { leaderId: -1, leaderEpoch: 7 },
   ]) {
-    const w = await world(hint)
+    const w = await fixture(hint)
     const producer = new Producer(w.client)
     const sending = producer.send('t', { value: 'v' })
     sending.catch(() => undefined)

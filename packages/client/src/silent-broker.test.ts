@@ -18,7 +18,7 @@ const REQUEST_MS = 30_000
 const NOTICED_MS = 5_000
 
 /** Two brokers with one log, as if replicated; `state` is what both say of the cluster. */
-async function world(bootstrap: string, options: ProducerOptions = {}) {
+async function fixture(bootstrap: string, options: ProducerOptions = {}) {
   const { time, network, broker: first, ports } = await fakeCluster()
   const second = await FakeBroker.start(network.join('second'), 9092)
   const log = new FakeLog()
@@ -55,7 +55,7 @@ function answerOf({ leaderId, listed }: { leaderId: number; listed: readonly num
 
 for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092']) {
   test(`a batch at a leader that stands still goes to the next one once the cluster has it (bootstrap ${bootstrap})`, async () => {
-    const { time, first, log, state, producer } = await world(bootstrap)
+    const { time, first, log, state, producer } = await fixture(bootstrap)
     await settled(time, producer.send('t', { value: 'before' }))
     first.standStill()
     const sending = producer.send('t', { value: 'under way' })
@@ -69,7 +69,7 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
 }
 
 test('a batch that needs no answer, and that its leader does not take, goes to the next one', async () => {
-  const { time, network, log, state, producer } = await world('second:9092', { acks: 0 })
+  const { time, network, log, state, producer } = await fixture('second:9092', { acks: 0 })
   await settled(time, producer.send('t', { value: 'before' }))
   network.cut('client', 'broker')
   const sending = producer.send('t', { value: 'under way' })
@@ -81,7 +81,7 @@ test('a batch that needs no answer, and that its leader does not take, goes to t
 })
 
 test('a connection attempt that nobody answers is given up with its broker', async () => {
-  const { time, first, log, state, producer } = await world('second:9092')
+  const { time, first, log, state, producer } = await fixture('second:9092')
   first.standStill()
   const sending = producer.send('t', { value: 'x' })
   await time.run(NOTICED_MS)
@@ -91,7 +91,7 @@ test('a connection attempt that nobody answers is given up with its broker', asy
 })
 
 test('a broker that is slow, and still of the cluster, is waited for', async () => {
-  const { time, first, log, producer } = await world('second:9092')
+  const { time, first, log, producer } = await fixture('second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
   const answers = first.count(Produce)
   const release = Promise.withResolvers<void>()
@@ -110,7 +110,7 @@ test('a broker that is slow, and still of the cluster, is waited for', async () 
 })
 
 test('metadata is asked of another broker where the first one does not answer', async () => {
-  const { time, first, second, client } = await world('broker:9092')
+  const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
   const before = second.count(Metadata)
@@ -119,7 +119,7 @@ test('metadata is asked of another broker where the first one does not answer', 
 })
 
 test('a silent broker is not asked again if a timer fires a moment early', async () => {
-  const { time, first, second, client } = await world('broker:9092')
+  const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
   const before = second.count(Metadata)
@@ -150,7 +150,7 @@ test('a broker that waits for records as long as it was asked to is not silent',
 })
 
 test('if every broker is silent, they are not asked again and again', async () => {
-  const { time, first, second, producer } = await world('broker:9092,second:9092')
+  const { time, first, second, producer } = await fixture('broker:9092,second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
   first.standStill()
   second.standStill()

@@ -8,7 +8,7 @@ import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
 
-interface World extends AsyncDisposable {
+interface Fixture extends AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly client: Client
   readonly producer: Producer
@@ -18,7 +18,7 @@ interface World extends AsyncDisposable {
 }
 
 /** Three brokers and a topic of one partition on all of them, led by broker 1. */
-async function world(options: { seed: string; configs?: { [key: string]: string } }): Promise<World> {
+async function fixture(options: { seed: string; configs?: { [key: string]: string } }): Promise<Fixture> {
   const cluster = await SimulatedCluster.start({ seed: options.seed })
   const client = await cluster.client()
   const configs = { 'min.insync.replicas': '2', ...options.configs }
@@ -47,7 +47,7 @@ async function world(options: { seed: string; configs?: { [key: string]: string 
 }
 
 test('records that were acknowledged with acks=all are on each replica, whoever leads', async () => {
-  await using w = await world({ seed: 'whoever leads', configs: { 'min.insync.replicas': '1' } })
+  await using w = await fixture({ seed: 'whoever leads', configs: { 'min.insync.replicas': '1' } })
   await w.produce('a', 'b')
   assert.deepEqual(await w.state(), { leader: 1, isr: [1, 2, 3], leaderEpoch: 0 })
   await w.cluster.stopBroker(1)
@@ -57,7 +57,7 @@ test('records that were acknowledged with acks=all are on each replica, whoever 
 })
 
 test('after a leader has lost its power, an in-sync replica leads, nothing acknowledged is lost, and the old leader comes back', async () => {
-  await using w = await world({ seed: 'power' })
+  await using w = await fixture({ seed: 'power' })
   await w.produce('a', 'b')
   w.cluster.crashBroker(1, { power: true })
   await w.produce('c')
@@ -73,7 +73,7 @@ test('after a leader has lost its power, an in-sync replica leads, nothing ackno
 })
 
 test('producers continue within three seconds of a kill, also if the leader was the controller', async () => {
-  await using w = await world({ seed: 'quick' })
+  await using w = await fixture({ seed: 'quick' })
   await w.produce('a')
   const startMs = w.cluster.time.monotonicMs()
   w.cluster.crashBroker(1, { power: false })
@@ -82,7 +82,7 @@ test('producers continue within three seconds of a kill, also if the leader was 
 })
 
 test('a returning leader truncates records that only it had', async () => {
-  await using w = await world({ seed: 'divergence' })
+  await using w = await fixture({ seed: 'divergence' })
   await w.produce('a')
   w.cluster.network.cut('broker-1', 'broker-2')
   w.cluster.network.cut('broker-1', 'broker-3')
@@ -105,7 +105,7 @@ test('a returning leader truncates records that only it had', async () => {
 })
 
 test('a follower that is cut off leaves the in-sync set, and acks=all continues without it', async () => {
-  await using w = await world({ seed: 'late' })
+  await using w = await fixture({ seed: 'late' })
   await w.produce('a')
   w.cluster.network.cut('broker-3', 'broker-1')
   await w.produce('b')
@@ -116,12 +116,12 @@ test('a follower that is cut off leaves the in-sync set, and acks=all continues 
 })
 
 /** As the store has it at this moment. */
-function isrOf({ cluster }: World): readonly number[] {
+function isrOf({ cluster }: Fixture): readonly number[] {
   return cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr
 }
 
 test('records that are deleted on the leader are deleted on an idle follower too', async () => {
-  await using w = await world({ seed: 'deleted' })
+  await using w = await fixture({ seed: 'deleted' })
   await w.produce('a', 'b', 'c')
   const starts = () =>
     w.cluster.ids.map(

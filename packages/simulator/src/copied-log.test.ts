@@ -16,7 +16,7 @@ function bringIn(disk: MemoryDisk, epochs: readonly number[]): void {
   copyIn(disk, PLACE, records)
 }
 
-async function world(seed: string, replicas: readonly number[]) {
+async function fixture(seed: string, replicas: readonly number[]) {
   const cluster = await SimulatedCluster.start({ seed })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: 't', assignments: [replicas] }]))
@@ -49,7 +49,7 @@ async function world(seed: string, replicas: readonly number[]) {
 }
 
 test('a leader that comes back with records that nobody else has loses them, also behind copied ones', async () => {
-  await using w = await world('failover', [1, 2, 3])
+  await using w = await fixture('failover', [1, 2, 3])
   const { cluster } = w
   await w.restart((id) => bringIn(cluster.disk(id), [3, 8, 14]))
   await w.send('a')
@@ -70,7 +70,7 @@ test('a leader that comes back with records that nobody else has loses them, als
 })
 
 test('copies from brokers that took part in different elections become the same log', async () => {
-  await using w = await world('several', [1, 2, 3])
+  await using w = await fixture('several', [1, 2, 3])
   const copies = [
     [3, 8],
     [3, 8, 8],
@@ -84,7 +84,7 @@ test('copies from brokers that took part in different elections become the same 
 })
 
 test('a log that was copied to the only replica is copied on to the replicas that are added', async () => {
-  await using w = await world('added', [2])
+  await using w = await fixture('added', [2])
   await w.restart((id) => {
     if (id === 2) bringIn(w.cluster.disk(id), [3, 8, 14])
   })
@@ -97,7 +97,7 @@ test('a log that was copied to the only replica is copied on to the replicas tha
 })
 
 test('a replica whose copied files its leader does not have begins anew', async () => {
-  await using w = await world('one of three', [1, 2, 3])
+  await using w = await fixture('one of three', [1, 2, 3])
   await w.send('a')
   await w.cluster.stopBroker(3)
   bringIn(w.cluster.disk(3), [0, 1, 14])

@@ -7,7 +7,7 @@ import { SimulatedCluster } from './cluster.ts'
 const PLACE = { topic: 't', partition: 0 }
 
 /** Three brokers, of which the first leads a partition with ten records. */
-async function world(seed: string, settings: { readonly [name: string]: string } = {}, replicas = [1, 2, 3]) {
+async function fixture(seed: string, settings: { readonly [name: string]: string } = {}, replicas = [1, 2, 3]) {
   const cluster = await SimulatedCluster.start({ seed, settings })
   const client = await cluster.client()
   const configs = { 'min.insync.replicas': '2' }
@@ -31,13 +31,13 @@ async function world(seed: string, settings: { readonly [name: string]: string }
 }
 
 test('records with a confirmed deletion are deleted on every replica, whoever leads next', async () => {
-  await using w = await world('deleted everywhere')
+  await using w = await fixture('deleted everywhere')
   assert.equal(await w.remove(7, 5000), 7)
   assert.deepEqual([1, 2, 3].map(w.startAt), [7, 7, 7])
 })
 
 test('DeleteRecords waits for a replica that is cut off, until its timeout or the end of the replica’s session', async () => {
-  await using w = await world('not everywhere')
+  await using w = await fixture('not everywhere')
   w.cluster.network.cut('broker-3', 'broker-1')
   assert.match(String(await w.remove(4, 1000)), /REQUEST_TIMED_OUT/)
   assert.deepEqual([1, 2, 3].map(w.startAt), [4, 4, 0])
@@ -46,7 +46,7 @@ test('DeleteRecords waits for a replica that is cut off, until its timeout or th
 })
 
 test('DeleteRecords waits for a replica that is not in sync only while it is alive', async () => {
-  await using w = await world('dies out of sync', {
+  await using w = await fixture('dies out of sync', {
     'replica.lag.time.max.ms': '2000',
     'broker.session.timeout.ms': '3000',
   })
@@ -64,7 +64,7 @@ test('DeleteRecords waits for a replica that is not in sync only while it is ali
 })
 
 test('a deletion is confirmed only when an eligible leader replica that was away has it, and then holds if that replica leads', async () => {
-  await using w = await world('away', {}, [1, 2])
+  await using w = await fixture('away', {}, [1, 2])
   const { cluster } = w
   await cluster.stopBroker(2)
   assert.match(String(await w.remove(7, 1000)), /REQUEST_TIMED_OUT/)

@@ -15,7 +15,7 @@ const IDS = [1, 2, 3]
 const OWN_SYNCS = { 'log.journal': 'false' }
 const RECOVERY_TIMEOUT_MS = 20_000
 
-async function world(seed: string, configs: { [name: string]: string } = {}) {
+async function fixture(seed: string, configs: { [name: string]: string } = {}) {
   const settings = { ...OWN_SYNCS, 'unclean.recovery.timeout.ms': `${RECOVERY_TIMEOUT_MS}` }
   const cluster = await SimulatedCluster.start({ seed, settings })
   const client = await cluster.client()
@@ -43,7 +43,7 @@ async function world(seed: string, configs: { [name: string]: string } = {}) {
 }
 
 test('when a leader’s sync fails, producers continue within two seconds, and it follows when its log is back', async () => {
-  await using w = await world('leader')
+  await using w = await fixture('leader')
   await w.send('a')
   w.failSync(1)
   const startMs = w.cluster.time.monotonicMs()
@@ -57,7 +57,7 @@ test('when a leader’s sync fails, producers continue within two seconds, and i
 })
 
 test('a follower’s failed sync delays acks=all only until the leader knows of it', async () => {
-  await using w = await world('follower')
+  await using w = await fixture('follower')
   await w.send('a')
   w.failSync(3)
   const startMs = w.cluster.time.monotonicMs()
@@ -71,7 +71,7 @@ test('a follower’s failed sync delays acks=all only until the leader knows of 
 })
 
 test('a leader without a successor leads again in a new epoch, once its log is back', async () => {
-  await using w = await world('alone', { 'min.insync.replicas': '1' })
+  await using w = await fixture('alone', { 'min.insync.replicas': '1' })
   await w.send('a')
   for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })
   await w.cluster.time.untilTrue(() => w.state().isr.length === 1)
@@ -86,7 +86,7 @@ test('a leader without a successor leads again in a new epoch, once its log is b
 })
 
 test('a failed log that has lost records above its checkpoint does not lead when it is open again', async () => {
-  await using w = await world('damaged')
+  await using w = await fixture('damaged')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   for (const id of [2, 3]) await w.cluster.stopBroker(id)
   const file = w.cluster.disk(1).open(LOG_PATH)
@@ -101,7 +101,7 @@ test('a failed log that has lost records above its checkpoint does not lead when
 })
 
 test('a disk that stays broken costs its broker its leaderships, and nothing else', async () => {
-  await using w = await world('for good')
+  await using w = await fixture('for good')
   await w.send('a')
   w.failSync(1)
   // Whatever it tries, its log does not open again.
@@ -125,7 +125,7 @@ for (const [name, damage] of Object.entries({
   },
 })) {
   test(`followers that return from a crash replace a leader whose log ${name}`, async () => {
-    await using w = await world('late followers')
+    await using w = await fixture('late followers')
     for (const value of ['a', 'b']) await w.send(value)
     for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })
     await w.cluster.time.untilTrue(() => w.state().isr.length === 1)
@@ -142,7 +142,7 @@ for (const [name, damage] of Object.entries({
 
 for (const isDamaged of [true, false]) {
   test(`a follower whose truncation has failed ${isDamaged ? 'does not serve if it has lost records' : 'may lead'}`, async () => {
-    await using w = await world('truncation')
+    await using w = await fixture('truncation')
     for (const value of ['a', 'b', 'c']) await w.send(value)
     await w.cluster.stopBroker(3)
     await w.cluster.time.run(1000)
@@ -171,7 +171,7 @@ for (const [name, { configs, isCrash }] of Object.entries({
   'an unclean election': { configs: { 'unclean.leader.election.enable': 'true' }, isCrash: false },
 })) {
   test(`two candidates with unreadable logs give way to ${name}`, async () => {
-    await using w = await world('two unreadable', configs)
+    await using w = await fixture('two unreadable', configs)
     await w.send('a')
     if (isCrash) w.cluster.crashBroker(3, { power: false })
     else await w.cluster.stopBroker(3)
@@ -190,7 +190,7 @@ for (const [name, { configs, isCrash }] of Object.entries({
 }
 
 test('the controller warns once of a partition whose candidates have all lost their logs', async () => {
-  await using w = await world('no candidates', { 'min.insync.replicas': '3' })
+  await using w = await fixture('no candidates', { 'min.insync.replicas': '3' })
   await w.send('a')
   for (const id of IDS) await w.cluster.stopBroker(id)
   for (const id of IDS) w.cluster.disk(id).replaceFile(LOG_PATH, Buffer.alloc(0))

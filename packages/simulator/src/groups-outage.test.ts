@@ -20,7 +20,7 @@ const MEMBER_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
 type Client = Awaited<ReturnType<SimulatedCluster['client']>>
 
-class World implements AsyncDisposable {
+class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly #client: Client
 
@@ -29,16 +29,16 @@ class World implements AsyncDisposable {
     this.#client = client
   }
 
-  static async start(): Promise<World> {
+  static async start(): Promise<Fixture> {
     const cluster = await SimulatedCluster.start({ seed: 'groups in an outage', brokers: 3, settings: SETTINGS })
     const client = await cluster.client()
-    const world = new World(cluster, client)
+    const fixture = new Fixture(cluster, client)
     await cluster.time.until(createTopics(client, [{ name: 't', assignments: [[1, 2, 3]] }]))
     const connection = await cluster.time.until(client.connections.to(1, 'main'))
     await cluster.time.until(connection.request(FindCoordinator, { coordinatorKeys: ['g'] }, { versionMax: 4 }))
-    await cluster.time.untilTrue(() => world.partition?.isr.length === 3)
+    await cluster.time.untilTrue(() => fixture.partition?.isr.length === 3)
     await cluster.time.run(1000)
-    return world
+    return fixture
   }
 
   get partition() {
@@ -80,35 +80,35 @@ class World implements AsyncDisposable {
 }
 
 test('a committed offset is never reported as missing, and one that was committed during the outage counts afterwards', async () => {
-  await using world = await World.start()
-  const { cluster } = world
-  assert.deepEqual([await world.commit('old', 1), await world.commit('g', 1)], ['NONE', 'NONE'])
-  const first = world.coordinator
+  await using fixture = await Fixture.start()
+  const { cluster } = fixture
+  assert.deepEqual([await fixture.commit('old', 1), await fixture.commit('g', 1)], ['NONE', 'NONE'])
+  const first = fixture.coordinator
   cluster.crashBroker(first, { power: false })
-  await cluster.time.untilTrue(() => world.coordinator !== first && world.coordinator > 0)
-  const second = world.coordinator
+  await cluster.time.untilTrue(() => fixture.coordinator !== first && fixture.coordinator > 0)
+  const second = fixture.coordinator
   const third = [1, 2, 3].find((id) => id !== first && id !== second)!
   cluster.crashBroker(third, { power: false })
-  await cluster.time.untilTrue(() => world.partition!.isr.length === 1)
+  await cluster.time.untilTrue(() => fixture.partition!.isr.length === 1)
   await cluster.time.run(2000)
-  assert.equal(await world.fetched('old'), 1, 'The follower had heard that this one is committed')
-  assert.notEqual(await world.fetched('g'), -1)
-  assert.equal(await world.commit('g', 2), 'COORDINATOR_NOT_AVAILABLE')
+  assert.equal(await fixture.fetched('old'), 1, 'The follower had heard that this one is committed')
+  assert.notEqual(await fixture.fetched('g'), -1)
+  assert.equal(await fixture.commit('g', 2), 'COORDINATOR_NOT_AVAILABLE')
   await cluster.startBroker(third)
-  await cluster.time.untilTrue(() => world.partition!.isr.length >= 2)
+  await cluster.time.untilTrue(() => fixture.partition!.isr.length >= 2)
   await cluster.time.run(1000)
-  assert.deepEqual([await world.fetched('old'), await world.fetched('g')], [1, 2])
+  assert.deepEqual([await fixture.fetched('old'), await fixture.fetched('g')], [1, 2])
 })
 
 test('a coordinator that is cut off from the metadata store does not deny members that its successor knows', async () => {
-  await using world = await World.start()
-  const { cluster } = world
-  const first = world.coordinator
+  await using fixture = await Fixture.start()
+  const { cluster } = fixture
+  const first = fixture.coordinator
   cluster.cutFromStore(first)
-  await cluster.time.untilTrue(() => world.coordinator !== first && world.coordinator > 0)
-  const member = await world.heartbeat(world.coordinator, { memberEpoch: 0 })
+  await cluster.time.untilTrue(() => fixture.coordinator !== first && fixture.coordinator > 0)
+  const member = await fixture.heartbeat(fixture.coordinator, { memberEpoch: 0 })
   assert.equal(member.error, 'NONE')
-  const asked = world.heartbeat(first, member)
+  const asked = fixture.heartbeat(first, member)
   assert.equal((await asked).error, 'NOT_COORDINATOR')
 })
 
@@ -140,14 +140,14 @@ test('a replaced coordinator does not take delayed fetches for proof that it sti
 })
 
 test('groups go on while no broker reaches the metadata store', async () => {
-  await using world = await World.start()
-  const { cluster } = world
-  const member = await world.heartbeat(world.coordinator, { memberEpoch: 0 })
+  await using fixture = await Fixture.start()
+  const { cluster } = fixture
+  const member = await fixture.heartbeat(fixture.coordinator, { memberEpoch: 0 })
   cluster.storeIsDown(true)
   for (let round = 0; round < 20; round++) {
     await cluster.time.run(1000)
-    const answer = await world.heartbeat(world.coordinator, member)
+    const answer = await fixture.heartbeat(fixture.coordinator, member)
     assert.deepEqual([answer.error, answer.memberEpoch], ['NONE', member.memberEpoch], `after ${round + 1} s`)
-    assert.deepEqual([await world.commit('g', round), await world.fetched('g')], ['NONE', round])
+    assert.deepEqual([await fixture.commit('g', round), await fixture.fetched('g')], ['NONE', round])
   }
 })

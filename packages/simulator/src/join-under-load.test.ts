@@ -17,7 +17,7 @@ interface Load {
 }
 
 /** A partition that is written to without a pause until the test is over. */
-class World implements AsyncDisposable {
+class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly #load: Load
   #isOn = true
@@ -28,7 +28,7 @@ class World implements AsyncDisposable {
   }
 
   static async start(load: Load, { brokers, replicas }: { brokers: number; replicas: readonly number[] }) {
-    const w = new World(await SimulatedCluster.start({ seed: 'under load', brokers }), load)
+    const w = new Fixture(await SimulatedCluster.start({ seed: 'under load', brokers }), load)
     const client = await w.cluster.client()
     await w.cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [replicas] }]))
     await w.cluster.time.until(client[Symbol.asyncDispose]())
@@ -99,7 +99,7 @@ for (const load of LOADS) {
   const { acks, everyMs, wayMs } = load
   const under = `a batch each ${everyMs} ms with acks ${acks}, ways of up to ${wayMs} ms`
   test(`a follower that comes back is soon in sync: ${under}`, async () => {
-    await using w = await World.start(load, { brokers: 2, replicas: [1, 2] })
+    await using w = await Fixture.start(load, { brokers: 2, replicas: [1, 2] })
     await w.crash(2)
     await w.writeTo(1)
     await w.cluster.time.run(200)
@@ -110,7 +110,7 @@ for (const load of LOADS) {
 }
 
 test('a partition under steady load moves to another broker', async () => {
-  await using w = await World.start({ acks: -1, everyMs: 1, wayMs: 40 }, { brokers: 2, replicas: [1] })
+  await using w = await Fixture.start({ acks: -1, everyMs: 1, wayMs: 40 }, { brokers: 2, replicas: [1] })
   await w.writeTo(1)
   await w.cluster.time.run(200)
   const client = await w.cluster.client()
@@ -122,7 +122,7 @@ test('a partition under steady load moves to another broker', async () => {
 })
 
 test('while brokers are restarted one after the other under load, the partition has a leader', async () => {
-  await using w = await World.start({ acks: 1, everyMs: 1, wayMs: 20 }, { brokers: 2, replicas: [1, 2] })
+  await using w = await Fixture.start({ acks: 1, everyMs: 1, wayMs: 20 }, { brokers: 2, replicas: [1, 2] })
   await w.writeTo(1)
   await w.cluster.stopBroker(2)
   await w.cluster.startBroker(2)

@@ -10,7 +10,7 @@ const SELECTOR = { 'replica.selector.class': 'org.apache.kafka.common.replica.Ra
 const RACKS = ['a', 'b', 'c']
 
 /** Three brokers in three racks, a topic that the first leads, and a reader in the third one's rack on a host of its own. */
-async function world(seed: string) {
+async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({
     seed,
     settings: SELECTOR,
@@ -36,7 +36,7 @@ async function world(seed: string) {
 }
 
 test('a consumer in its own rack continues while it cannot reach the leader', async () => {
-  await using w = await world('own rack')
+  await using w = await fixture('own rack')
   await w.send('a')
   assert.equal(await w.next(), 'a')
   w.cluster.network.cut(w.readingHost, 'broker-1')
@@ -45,7 +45,7 @@ test('a consumer in its own rack continues while it cannot reach the leader', as
 })
 
 test('a consumer at a follower gets acknowledged records after a few round trips, not at the end of a wait', async () => {
-  await using w = await world('prompt')
+  await using w = await fixture('prompt')
   await w.send('first')
   await w.next()
   for (let i = 0; i < 5; i++) {
@@ -60,7 +60,7 @@ test('a consumer at a follower gets acknowledged records after a few round trips
 })
 
 test('a consumer whose replica dies continues at the leader, and misses nothing', async () => {
-  await using w = await world('dies')
+  await using w = await fixture('dies')
   await w.send('a')
   assert.equal(await w.next(), 'a')
   w.cluster.crashBroker(3, { power: false })
@@ -72,7 +72,7 @@ test('a consumer whose replica dies continues at the leader, and misses nothing'
 })
 
 test('a consumer at a follower whose leader dies continues in order with the next leader', async () => {
-  await using w = await world('leader dies')
+  await using w = await fixture('leader dies')
   for (const value of ['a', 'b']) await w.send(value)
   assert.deepEqual([await w.next(), await w.next()], ['a', 'b'])
   w.cluster.crashBroker(1, { power: true })

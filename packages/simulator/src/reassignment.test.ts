@@ -29,7 +29,7 @@ const SETTINGS = {
   'replica.fetch.response.max.bytes': '2000',
 }
 
-class World implements AsyncDisposable {
+class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly #workload: ProduceAndRead
   readonly #stack = new AsyncDisposableStack()
@@ -45,8 +45,8 @@ class World implements AsyncDisposable {
   }
 
   /** Four brokers, two partitions on the first three, a producer and a reader of both that do not rest. */
-  static async start(seed: string): Promise<World> {
-    const w = new World(await SimulatedCluster.start({ seed, brokers: 4, settings: SETTINGS }), seed)
+  static async start(seed: string): Promise<Fixture> {
+    const w = new Fixture(await SimulatedCluster.start({ seed, brokers: 4, settings: SETTINGS }), seed)
     const assignments = [
       [1, 2, 3],
       [2, 3, 1],
@@ -159,7 +159,7 @@ class World implements AsyncDisposable {
 }
 
 test('partitions, also their leaders, move to other brokers under load and lose nothing', async () => {
-  await using w = await World.start('moves')
+  await using w = await Fixture.start('moves')
   const before = w.partition()
   await w.reassign([4, 2, 3], [3, 4])
   const running = await w.running()
@@ -191,7 +191,7 @@ test('partitions, also their leaders, move to other brokers under load and lose 
 
 test('a reassignment continues when the old replica, the new replica or the controller dies', async () => {
   for (const who of ['source', 'target', 'controller'] as const) {
-    await using w = await World.start(`dies: ${who}`)
+    await using w = await Fixture.start(`dies: ${who}`)
     w.cluster.slowSyncs(4, 200)
     await w.reassign([4, 2, 3], [4, 3, 1])
     assert.notDeepEqual(await w.running(), [], 'it has not ended yet')
@@ -205,7 +205,7 @@ test('a reassignment continues when the old replica, the new replica or the cont
 })
 
 test('a reassignment to a broker that is down waits for it, and can be cancelled', async () => {
-  await using w = await World.start('taken back')
+  await using w = await Fixture.start('taken back')
   w.cluster.crashBroker(4, { power: false })
   await w.cluster.time.untilTrue(() => w.cluster.image.brokers.get(4)!.fenced)
   await w.reassign([4, 2, 3], [4, 3, 1])
@@ -223,7 +223,7 @@ test('a reassignment to a broker that is down waits for it, and can be cancelled
 })
 
 test('a cancelled reassignment leaves nothing on the new replica', async () => {
-  await using w = await World.start('taken back in the middle')
+  await using w = await Fixture.start('taken back in the middle')
   w.cluster.slowSyncs(4, 200)
   await w.reassign([4, 2, 3], [4, 3, 1])
   await w.cluster.time.run(300)

@@ -13,7 +13,7 @@ const IDS = [1, 2, 3]
 const PLACE = { topic: TOPIC, partition: 0 }
 
 /** Three brokers, a topic on all of them, and an admin; clients that are connected stay so, whatever becomes of the topic. */
-async function world(seed: string) {
+async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })
   const stack = new AsyncDisposableStack()
   const owned = <T extends AsyncDisposable>(part: T): T => {
@@ -48,7 +48,7 @@ async function world(seed: string) {
   }
 }
 
-async function assigned(w: Awaited<ReturnType<typeof world>>, onOutOfRange: 'error' | 'beginning') {
+async function assigned(w: Awaited<ReturnType<typeof fixture>>, onOutOfRange: 'error' | 'beginning') {
   const assignments = [{ ...PLACE, from: 'beginning' } as const]
   const consumer = w.owned(
     await w.cluster.time.until(AssignedConsumer.open(await w.client(), { assignments, onOutOfRange })),
@@ -58,7 +58,7 @@ async function assigned(w: Awaited<ReturnType<typeof world>>, onOutOfRange: 'err
 }
 
 test('clients that read and write by name change to the new topic completely, and skip none of its records', async () => {
-  await using w = await world('goes over')
+  await using w = await fixture('goes over')
   const next = await assigned(w, 'beginning')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   assert.deepEqual([await next(), await next(), await next()], ['a', 'b', 'c'])
@@ -69,7 +69,7 @@ test('clients that read and write by name change to the new topic completely, an
 })
 
 test('a reader is told that the topic is another one, if it asks for that', async () => {
-  await using w = await world('is told')
+  await using w = await fixture('is told')
   const next = await assigned(w, 'error')
   await w.send('a')
   assert.equal(await next(), 'a')
@@ -79,7 +79,7 @@ test('a reader is told that the topic is another one, if it asks for that', asyn
 })
 
 test('a broker that was down during the change has only the new topic’s records afterwards', async () => {
-  await using w = await world('down')
+  await using w = await fixture('down')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   w.cluster.crashBroker(3, { power: true })
   await w.recreate()
@@ -99,7 +99,7 @@ test('a broker that was down during the change has only the new topic’s record
 })
 
 test('a follower that was cut off during the change follows the new topic from its beginning', async () => {
-  await using w = await world('cut')
+  await using w = await fixture('cut')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   w.cluster.cutFromStore(3)
   w.cluster.network.cut('broker-3')
@@ -116,7 +116,7 @@ test('a follower that was cut off during the change follows the new topic from i
 })
 
 test('a group’s offsets for the deleted topic are gone, and it reads the new topic from its beginning', async () => {
-  await using w = await world('offsets')
+  await using w = await fixture('offsets')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   await w.cluster.time.until(alterGroupOffsets(w.admin, GROUP, { offsets: [{ ...PLACE, offset: 3 }] }))
   assert.deepEqual(
@@ -130,7 +130,7 @@ test('a group’s offsets for the deleted topic are gone, and it reads the new t
 
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`a member of a ${protocol} group that goes on over the change commits nothing of the old topic`, async () => {
-    await using w = await world(`member ${protocol}`)
+    await using w = await fixture(`member ${protocol}`)
     const options = { group: GROUP, topics: [TOPIC], from: 'beginning', protocol, autoCommit: false } as const
     const consumer = w.owned(await w.cluster.time.until(GroupConsumer.join(await w.client(), options)))
     const records = consumer.records()

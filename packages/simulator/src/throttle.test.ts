@@ -44,7 +44,7 @@ async function createAll(cluster: SimulatedCluster): Promise<void> {
 }
 
 /** Two brokers; the second is away while the first takes some megabytes. */
-async function world(
+async function fixture(
   seed: string,
   configs: { readonly broker: number; readonly entries: Entries; readonly topic: Entries },
 ) {
@@ -70,10 +70,10 @@ async function world(
   }
 }
 
-type World = Awaited<ReturnType<typeof world>>
+type Fixture = Awaited<ReturnType<typeof fixture>>
 
 /** In ms of the simulated time. */
-async function untilInSync({ cluster, isInSync }: World): Promise<number> {
+async function untilInSync({ cluster, isInSync }: Fixture): Promise<number> {
   const startMs = cluster.time.monotonicMs()
   while (!isInSync(TOPIC) && cluster.time.monotonicMs() - startMs < 120_000) await cluster.time.run(STEP_MS)
   return cluster.time.monotonicMs() - startMs
@@ -86,7 +86,7 @@ function assertHeld(tookMs: number, owedBytes = 0): void {
 }
 
 test('a follower that catches up gets the rate of its leader’s throttle, within a tenth', async () => {
-  await using w = await world('leader', {
+  await using w = await fixture('leader', {
     broker: 1,
     entries: { 'leader.replication.throttled.rate': String(RATE) },
     topic: { 'leader.replication.throttled.replicas': '*' },
@@ -95,7 +95,7 @@ test('a follower that catches up gets the rate of its leader’s throttle, withi
 })
 
 test('a follower’s own throttle holds within a tenth, and ends once the follower is in sync', async () => {
-  await using w = await world('follower', {
+  await using w = await fixture('follower', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': String(RATE) },
     topic: { 'follower.replication.throttled.replicas': '0:2,1:2,2:2' },
@@ -111,7 +111,7 @@ test('a follower’s own throttle holds within a tenth, and ends once the follow
 })
 
 test('throttled replicas do not delay others, and a higher rate lets them continue', async () => {
-  await using w = await world('others', {
+  await using w = await fixture('others', {
     broker: 1,
     entries: { 'leader.replication.throttled.rate': '100' },
     topic: { 'leader.replication.throttled.replicas': '0:1,1:1,2:1' },
@@ -126,7 +126,7 @@ test('throttled replicas do not delay others, and a higher rate lets them contin
 })
 
 test('a follower with only throttled partitions still fetches often enough to see whether its leader is alive', async () => {
-  await using w = await world('asks', {
+  await using w = await fixture('asks', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': '100' },
     topic: { 'follower.replication.throttled.replicas': '*' },

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
-import { numbers, PLACE, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
+import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 for (const isDiskless of [false, true]) {
   test(`a copy changes no object of a ${isDiskless ? 'diskless' : 'tiered'} topic, whatever it deletes`, async () => {
     const settings = { 'diskless.merge.interval.ms': '2000' }
-    await using w = await tieredWorld({
+    await using w = await tieredFixture({
       replicas: [1, 2, 3],
       configs: { 'diskless.enable': `${isDiskless}` },
       settings,
@@ -40,7 +40,7 @@ for (const isDiskless of [false, true]) {
 }
 
 test('after a clean shutdown of all brokers, uploads do not wait for the lease to expire', async () => {
-  await using w = await tieredWorld({ replicas: [1], settings: { 'remote.log.manager.task.interval.ms': '30000' } })
+  await using w = await tieredFixture({ replicas: [1], settings: { 'remote.log.manager.task.interval.ms': '30000' } })
   const { cluster } = w
   await w.put(3)
   await cluster.time.run(31_000)

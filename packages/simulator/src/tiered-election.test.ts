@@ -11,12 +11,12 @@ import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
-import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
+import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
-type World = Awaited<ReturnType<typeof tieredWorld>>
+type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 /** Connects to the broker. The function sends a batch without retries, and resolves with its offset, or with −1 if it is rejected. */
-async function sender({ cluster, client }: World, brokerId: number): Promise<(name?: string) => Promise<number>> {
+async function sender({ cluster, client }: Fixture, brokerId: number): Promise<(name?: string) => Promise<number>> {
   const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
   return async (name = TOPIC) => {
     const builder = new BatchBuilder({ bytesMax: 1000 })
@@ -28,7 +28,7 @@ async function sender({ cluster, client }: World, brokerId: number): Promise<(na
 }
 
 test('a new leader holds batches while it compares its log with the manifest', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(3)
   cluster.objects.isDown = true
@@ -45,7 +45,7 @@ test('a new leader holds batches while it compares its log with the manifest', a
 })
 
 test('so does a new leader with an empty log, whose manifest is read in each leader epoch', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await cluster.time.run(10_000)
   cluster.objects.latencyMs.get = 50
@@ -60,7 +60,7 @@ test('so does a new leader with an empty log, whose manifest is read in each lea
 
 test('the comparison does not wait for the uploads of other partitions', async () => {
   const settings = { 'remote.log.manager.copier.thread.pool.size': '1' }
-  await using w = await tieredWorld({ replicas: [2], settings })
+  await using w = await tieredFixture({ replicas: [2], settings })
   const { cluster } = w
   await cluster.time.until(createTopics(w.client, [{ name: 'idle', assignments: [[1, 2]], configs: TIERED }]))
   await cluster.time.run(3000)
@@ -77,7 +77,7 @@ test('the comparison does not wait for the uploads of other partitions', async (
 })
 
 test('while the object store is down, an empty log delays the other topics of a connection only once', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   const { time } = cluster
   await time.until(createTopics(w.client, [{ name: 'plain', assignments: [[2]] }]))
@@ -93,7 +93,7 @@ test('while the object store is down, an empty log delays the other topics of a 
 })
 
 test('a new leader retries a failed read of its manifest without waiting for a producer or the next run', async (t) => {
-  await using w = await tieredWorld({
+  await using w = await tieredFixture({
     replicas: [1, 2, 3],
     settings: { 'remote.log.manager.task.interval.ms': '30000' },
   })
@@ -118,7 +118,7 @@ test('a new leader retries a failed read of its manifest without waiting for a p
 
 /** As `sender`, for an idempotent producer that the log does not know. Resolves with the error. */
 async function idempotentSender(
-  { cluster, client }: World,
+  { cluster, client }: Fixture,
   brokerId: number,
   { transactionalId = null as string | null, producerId = 77, producerEpoch = 0 } = {},
 ) {
@@ -139,7 +139,7 @@ async function idempotentSender(
 }
 
 test('the second batch of a new producer does not overtake the first, which was rejected during an outage', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await cluster.time.run(10_000)
   cluster.objects.isDown = true
@@ -153,7 +153,7 @@ test('the second batch of a new producer does not overtake the first, which was 
 })
 
 test('nor one of a diskless topic that was rejected after its upload', async () => {
-  await using w = await tieredWorld({
+  await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'diskless.enable': 'true', 'min.insync.replicas': '2' },
     settings: { 'diskless.upload.interval.ms': '5000' },
@@ -170,7 +170,7 @@ test('nor one of a diskless topic that was rejected after its upload', async () 
 })
 
 test('nor one that was rejected before the coordinator of its transaction was asked', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster, client } = w
   const { time } = cluster
   const transactionalId = 'orders'
@@ -200,7 +200,7 @@ test('nor one that was rejected before the coordinator of its transaction was as
 })
 
 test('nor one that a leader without a session has rejected', async (t) => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   await w.put(1)
   const send = await idempotentSender(w, 1)
   const abandoned = t.mock.getter(w.held(1).leaderRole!, 'isAbandoned', () => true)
@@ -210,7 +210,7 @@ test('nor one that a leader without a session has rejected', async (t) => {
 })
 
 test('a rejected retry does not block its producer after the log has forgotten it', async () => {
-  await using w = await tieredWorld({
+  await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'min.insync.replicas': '2' },
     settings: { 'producer.id.expiration.ms': '60000', 'producer.id.expiration.check.interval.ms': '10000' },
@@ -228,7 +228,7 @@ test('a rejected retry does not block its producer after the log has forgotten i
 })
 
 test('a replica that joins the ISR of a stale leader compares its own log when it is elected', async () => {
-  await using w = await tieredWorld({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
+  await using w = await tieredFixture({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
   const { cluster } = w
   const { time } = cluster
   await w.put(2)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
-import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { isCaughtUp, LinkedClusters, produce } from '@ottla/broker/testing/linked-clusters.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { createTopics, deleteRecords } from '@ottla/client/admin'
@@ -32,11 +32,11 @@ async function restoreMirror(sourceStartOffset: number): Promise<void> {
   await time.run(5000)
   await clusters.until(deleteRecords(there, [{ topic: 'orders', partition: 0, beforeOffset: sourceStartOffset }]))
   const { objects } = clusters.own
-  for (const world of [clusters.own, clusters.source]) await clusters.until(world[Symbol.asyncDispose]())
+  for (const fixture of [clusters.own, clusters.source]) await clusters.until(fixture[Symbol.asyncDispose]())
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
   restore(disk, files)
   const settings = { ...TIERED_BROKER, 'advertised.listeners': 'PLAINTEXT://own:9092' }
-  clusters.own = await StillWorld.start({ time, network, host: 'own', settings, disk, content, objects })
+  clusters.own = await BrokerFixture.start({ time, network, host: 'own', settings, disk, content, objects })
   await time.run(5000)
   assert.equal((await clusters.mirrors())[0]!.endOffset, 9)
   clusters.source = await clusters.source.restart()

@@ -8,13 +8,13 @@ import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
+import { PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
-type World = Awaited<ReturnType<typeof tieredWorld>>
+type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 /** Broker 2 has the first `kept` of ten records, and the object store has nine. `atSeven` runs when there are seven. */
-async function withStaleReplica(kept: number, atSeven?: (w: World) => Promise<void>): Promise<World> {
-  const w = await tieredWorld({ replicas: [1, 2] })
+async function withStaleReplica(kept: number, atSeven?: (w: Fixture) => Promise<void>): Promise<Fixture> {
+  const w = await tieredFixture({ replicas: [1, 2] })
   await w.put(kept)
   await w.cluster.stopBroker(2)
   await w.put(7 - kept)
@@ -25,7 +25,7 @@ async function withStaleReplica(kept: number, atSeven?: (w: World) => Promise<vo
 }
 
 /** Resolves with the jobs that a share consumer gets during `meanwhile` and the 30 s after it. */
-async function jobs({ cluster: { time }, client }: World, meanwhile?: () => Promise<void>): Promise<number[]> {
+async function jobs({ cluster: { time }, client }: Fixture, meanwhile?: () => Promise<void>): Promise<number[]> {
   const numbers: number[] = []
   const consumer = ShareConsumer.join(client, { group: 'queue', topics: [TOPIC] })
   const stop = new AbortController()
@@ -40,14 +40,14 @@ async function jobs({ cluster: { time }, client }: World, meanwhile?: () => Prom
   return numbers
 }
 
-async function loseLeader({ cluster }: World): Promise<void> {
+async function loseLeader({ cluster }: Fixture): Promise<void> {
   cluster.crashBroker(1, { power: false })
   cluster.replaceDisk(1)
   for (const id of [2, 1]) await cluster.startBroker(id)
   await cluster.time.run(1000)
 }
 
-async function electStaleReplica({ cluster, client, held }: World): Promise<void> {
+async function electStaleReplica({ cluster, client, held }: Fixture): Promise<void> {
   cluster.objects.latencyMs.get = 1000
   const elected = electLeaders(client, 'unclean', { partitions: [PLACE] })
   await cluster.time.untilTrue(() => held(2)?.isLeader === true)
@@ -78,11 +78,11 @@ for (const kept of [0, 2]) {
   })
 
   test(`a leader with ${kept} records delivers the unfinished jobs that were uploaded, and no finished ones`, async () => {
-    await using w = await withStaleReplica(kept, async (world) => {
+    await using w = await withStaleReplica(kept, async (fixture) => {
       const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
       const resource = { type: 'group', name: 'queue' } as const
-      await world.cluster.time.until(incrementalAlterConfigs(world.client, [{ resource, changes }]))
-      assert.equal((await jobs(world)).length, 7)
+      await fixture.cluster.time.until(incrementalAlterConfigs(fixture.client, [{ resource, changes }]))
+      assert.equal((await jobs(fixture)).length, 7)
     })
     await loseLeader(w)
     const delivered = await jobs(w, async () => {
@@ -94,7 +94,7 @@ for (const kept of [0, 2]) {
 }
 
 test('an empty partition that fails over during an outage does not block the readers of its topic', async () => {
-  await using w = await tieredWorld({ replicas: [2] })
+  await using w = await tieredFixture({ replicas: [2] })
   const { cluster, client } = w
   const { time } = cluster
   const assignments = [

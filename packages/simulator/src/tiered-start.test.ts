@@ -9,10 +9,10 @@ import {
   electLeaders,
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
-import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
+import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
 test('a checkpoint that is written before a new replica knows where the partition begins hides nothing later', async () => {
-  await using w = await tieredWorld({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })
+  await using w = await tieredFixture({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })
   const { cluster } = w
   await w.put(5)
   await cluster.time.run(3000)
@@ -29,7 +29,7 @@ test('a checkpoint that is written before a new replica knows where the partitio
 })
 
 test('a leader that has lost its disk knows where the partition begins, also if the object store fails then', async () => {
-  await using w = await tieredWorld({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
+  await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
   await cluster.time.run(10_000)
@@ -48,7 +48,7 @@ test('a leader that has lost its disk knows where the partition begins, also if 
 })
 
 test('a leader that has lost its disk finds the start also if a full store has lost expired records before its manifest', async () => {
-  await using w = await tieredWorld({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
+  await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
   await cluster.time.run(10_000)
@@ -66,7 +66,7 @@ test('a leader that has lost its disk finds the start also if a full store has l
 })
 
 test('leaders without the checkpoint of starts do not tell others that the partition begins with their log', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(10)
   await cluster.time.run(10_000)
@@ -82,7 +82,7 @@ test('leaders without the checkpoint of starts do not tell others that the parti
 })
 
 test('if restored metadata count leader epochs again, the partition gets a later one than the object store has', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
   await w.put(5)
@@ -102,7 +102,7 @@ test('if restored metadata count leader epochs again, the partition gets a later
 })
 
 test('a topic that is made again while a broker is down does not begin there where the old one began', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
   await w.put(10)
@@ -127,7 +127,7 @@ test('a topic that is made again while a broker is down does not begin there whe
 })
 
 test('a leader that has missed a deletion starts where the bucket does once its own older segments are gone', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2], configs: { 'local.retention.bytes': '100000' } })
+  await using w = await tieredFixture({ replicas: [1, 2], configs: { 'local.retention.bytes': '100000' } })
   const { cluster, client } = w
   const { time } = cluster
   await w.put(10)
@@ -148,7 +148,7 @@ test('a leader that has missed a deletion starts where the bucket does once its 
 
 test('a new leader that is still reading the manifest when tiering is disabled logs no error', async () => {
   const configs = { 'remote.log.copy.disable': 'true', 'local.retention.bytes': '-2' }
-  await using w = await tieredWorld({ replicas: [1, 2], configs })
+  await using w = await tieredFixture({ replicas: [1, 2], configs })
   const { cluster, client } = w
   await w.put(3)
   cluster.objects.latencyMs.get = 8000
@@ -164,7 +164,7 @@ test('a new leader that is still reading the manifest when tiering is disabled l
 
 test('replicas that do not know where the partition starts report their logs after a crash, so that one is elected', async () => {
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
-  await using w = await tieredWorld({ replicas: [1, 2, 3], settings })
+  await using w = await tieredFixture({ replicas: [1, 2, 3], settings })
   const { cluster } = w
   await w.put(10)
   await cluster.time.run(10_000)
@@ -188,7 +188,7 @@ test('replicas that do not know where the partition starts report their logs aft
 
 test('a replica that crashes right after tiering was enabled still knows where the partition begins', async () => {
   const configs = { 'remote.storage.enable': 'false', 'retention.bytes': '2000' }
-  await using w = await tieredWorld({ replicas: [1, 2], configs })
+  await using w = await tieredFixture({ replicas: [1, 2], configs })
   const { cluster, client } = w
   await w.put(10)
   await cluster.time.run(5000)
@@ -210,13 +210,13 @@ const TIERED_LATER = { 'remote.storage.enable': 'true', 'local.retention.bytes':
 const LONG_SESSIONS = { 'broker.session.timeout.ms': '60000' }
 const NO_PERIODIC_CHECKPOINT = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
 
-function alter({ cluster, client }: Awaited<ReturnType<typeof tieredWorld>>, values: Record<string, string>) {
+function alter({ cluster, client }: Awaited<ReturnType<typeof tieredFixture>>, values: Record<string, string>) {
   const changes = Object.entries(values).map(([name, value]) => ({ name, operation: 'set', value }) as const)
   return cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
 }
 
 test('a crash leaves no gap where retention was removing a segment while tiering was enabled', async () => {
-  await using w = await tieredWorld({ replicas: [1], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  await using w = await tieredFixture({ replicas: [1], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   await w.put(10)
   cluster.disk(1).holdSyncs('/data/t-0')
@@ -237,7 +237,7 @@ test('a crash leaves no gap where retention was removing a segment while tiering
 })
 
 test('a replica that was down while tiering was enabled finds no gap where its own retention had deleted more', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  await using w = await tieredFixture({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   const { time } = cluster
   await w.put(10)
@@ -264,7 +264,7 @@ test('a replica that was down while tiering was enabled finds no gap where its o
 })
 
 test('a replica that crashes right after it began to copy an untiered log knows its start when the topic is tiered', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
+  await using w = await tieredFixture({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   await w.put(2)
   await cluster.stopBroker(2)
@@ -287,7 +287,7 @@ test('a replica that crashes right after it began to copy an untiered log knows 
 })
 
 test('a follower whose metadata lack the tiering does not take the local start of its leader for that of the partition', async () => {
-  await using w = await tieredWorld({ replicas: [1], configs: UNTIERED, settings: LONG_SESSIONS })
+  await using w = await tieredFixture({ replicas: [1], configs: UNTIERED, settings: LONG_SESSIONS })
   const { cluster } = w
   await w.put(10)
   cluster.network.cut('broker-2', 'broker-1')

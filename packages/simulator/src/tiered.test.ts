@@ -9,11 +9,11 @@ import { BatchBuilder } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TIERED, TOPIC, tieredWorld } from './testing/tiered-fixture.ts'
+import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 test('a new replica copies only what its leader has on the disk, and leads the whole partition later', async () => {
-  await using w = await tieredWorld({ replicas: [1] })
+  await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(20)
   await cluster.time.run(10_000)
@@ -37,7 +37,7 @@ test('a new replica copies only what its leader has on the disk, and leads the w
 })
 
 test('the leaders that follow each other copy each record once', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   for (const id of [1, 2, 3]) {
     await w.put(10)
@@ -54,7 +54,7 @@ test('the leaders that follow each other copy each record once', async () => {
 })
 
 /** Broker 2 is elected with 4 of 10 records, of which 9 are uploaded. */
-async function electUncleanly(w: Awaited<ReturnType<typeof tieredWorld>>, { isStoreDown }: { isStoreDown: boolean }) {
+async function electUncleanly(w: Awaited<ReturnType<typeof tieredFixture>>, { isStoreDown }: { isStoreDown: boolean }) {
   const { cluster } = w
   await w.put(4)
   await cluster.stopBroker(2)
@@ -75,7 +75,7 @@ const named = (name: string, from: number, to: number) =>
     .map((number) => name + number)
 
 test('after an unclean election the partition continues after the uploaded records', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   await electUncleanly(w, { isStoreDown: false })
   await w.put(2, 'new')
   await w.cluster.startBroker(1)
@@ -85,7 +85,7 @@ test('after an unclean election the partition continues after the uploaded recor
 })
 
 test('uploaded records that an unclean leader has replaced during an outage of the store are quarantined, and can be read', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
   await electUncleanly(w, { isStoreDown: true })
@@ -121,7 +121,7 @@ test('uploaded records that an unclean leader has replaced during an outage of t
 })
 
 test('a cluster that is restored from a backup continues after the uploaded records, also if a producer is waiting', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(4)
   await cluster.time.run(3000)
@@ -145,7 +145,7 @@ test('a cluster that is restored from a backup continues after the uploaded reco
 })
 
 test('if all disks of a partition are lost, what was copied is still there, and the partition goes on behind it', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(10)
   await cluster.time.run(10_000)
@@ -163,7 +163,7 @@ test('if all disks of a partition are lost, what was copied is still there, and 
 })
 
 test('the objects of a topic that is deleted while the object store is down go later, under any controller', async () => {
-  await using w = await tieredWorld({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(5)
   await cluster.time.run(10_000)
@@ -182,21 +182,21 @@ test('the objects of a topic that is deleted while the object store is down go l
 test('all replicas of a diskless partition delete what was copied, while records go on arriving', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
-  await using world = await tieredWorld({ replicas: [1, 2, 3], configs, settings })
+  await using fixture = await tieredFixture({ replicas: [1, 2, 3], configs, settings })
   for (let count = 0; count < 20; count++) {
-    await world.put(1)
-    await world.cluster.time.run(1000)
+    await fixture.put(1)
+    await fixture.cluster.time.run(1000)
   }
   for (const id of [1, 2, 3]) {
-    const { log } = world.held(id)
+    const { log } = fixture.held(id)
     assert.ok(log.logStartOffset > 5, `the log of broker ${id} begins at ${log.logStartOffset}`)
   }
-  assert.deepEqual(await world.read(), numbers(20))
+  assert.deepEqual(await fixture.read(), numbers(20))
 })
 
 test('producers whose batches are on their way to the object store when their broker stops hear of a new leader', async () => {
-  await using world = await tieredWorld({ replicas: [1, 2, 3], configs: { 'diskless.enable': 'true' } })
-  const { cluster, client, state } = world
+  await using fixture = await tieredFixture({ replicas: [1, 2, 3], configs: { 'diskless.enable': 'true' } })
+  const { cluster, client, state } = fixture
   const { leader } = state()
   const connection = await cluster.time.until(client.connections.to(leader, 'producer 1000'))
   const answers: Promise<string>[] = []
@@ -214,7 +214,7 @@ test('producers whose batches are on their way to the object store when their br
 })
 
 test('an upload that ends after the sweep of its deleted topic is deleted by the next sweep', async () => {
-  await using w = await tieredWorld({ replicas: [1] })
+  await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(2)
   await cluster.time.run(5000)

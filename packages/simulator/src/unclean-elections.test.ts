@@ -16,7 +16,7 @@ interface Options {
   readonly settings?: { readonly [name: string]: string }
 }
 
-async function world({ replicas, configs = {}, settings = {} }: Options) {
+async function fixture({ replicas, configs = {}, settings = {} }: Options) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean elections', settings })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }]))
@@ -40,7 +40,7 @@ async function world({ replicas, configs = {}, settings = {} }: Options) {
 }
 
 test('when the last replica in sync comes back with a new disk, an unclean election keeps what the others have', async () => {
-  await using w = await world({ replicas: [1, 2, 3] })
+  await using w = await fixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(10)
   for (const id of [2, 3]) await cluster.stopBroker(id)
@@ -58,7 +58,7 @@ test('when the last replica in sync comes back with a new disk, an unclean elect
 })
 
 test('a queue delivers the records that have got the offsets of lost ones, also if its consumers come only then', async () => {
-  await using w = await world({ replicas: [1, 2] })
+  await using w = await fixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
   const resource = { type: 'group', name: 'queue' } as const
@@ -95,7 +95,7 @@ test('a queue delivers the records that have got the offsets of lost ones, also 
 
 test('when the disk of the only replica dies during a move, the copied records stay, and a cancellation is refused', async () => {
   const small = { 'replica.fetch.max.bytes': '2000', 'replica.fetch.response.max.bytes': '4000' }
-  await using w = await world({ replicas: [1], settings: small })
+  await using w = await fixture({ replicas: [1], settings: small })
   const { cluster } = w
   await w.put(30, 'x'.repeat(500))
   cluster.slowSyncs(2, 400)
@@ -115,7 +115,7 @@ test('when the disk of the only replica dies during a move, the copied records s
 })
 
 test('after a restart of the whole cluster no unclean election comes before the other replicas are back', async () => {
-  await using w = await world({ replicas: [1, 2, 3], configs: { 'unclean.leader.election.enable': 'true' } })
+  await using w = await fixture({ replicas: [1, 2, 3], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(5)
   await cluster.stopBroker(3)
@@ -129,7 +129,7 @@ test('after a restart of the whole cluster no unclean election comes before the 
 })
 
 test('if the others do not come back, the election comes after a session timeout', async () => {
-  await using w = await world({ replicas: [1, 2], configs: { 'unclean.leader.election.enable': 'true' } })
+  await using w = await fixture({ replicas: [1, 2], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(5)
   await cluster.stopBroker(2)
@@ -147,7 +147,7 @@ for (const [promise, isDead, leader, end] of [
   test(promise, async () => {
     const configs = { 'unclean.leader.election.enable': 'true' }
     // With a journal the log syncs its own files later.
-    await using w = await world({ replicas: [1, 2], configs, settings: { 'log.journal': 'false' } })
+    await using w = await fixture({ replicas: [1, 2], configs, settings: { 'log.journal': 'false' } })
     const { cluster } = w
     await w.put(5)
     await cluster.stopBroker(2)

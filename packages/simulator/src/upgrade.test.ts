@@ -16,13 +16,13 @@ const TOPIC = 't'
 const TIERED = { 'remote.log.storage.system.enable': 'true', 'object.store': 'file:///objects' }
 
 /** Three brokers of one version, and a client that notes what was acknowledged to it. */
-class World implements AsyncDisposable {
+class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly client: Client
   readonly #producer: Producer
   readonly #acknowledged: string[] = []
 
-  static async start(version: Version): Promise<World> {
+  static async start(version: Version): Promise<Fixture> {
     const cluster = await SimulatedCluster.start({ seed: `versions from ${version}`, version, settings: TIERED })
     const client = await cluster.client()
     const configs = { 'min.insync.replicas': '2' }
@@ -30,7 +30,7 @@ class World implements AsyncDisposable {
       createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]], configs }]),
     )
     assert.equal(created?.error, null)
-    return new World(cluster, client)
+    return new Fixture(cluster, client)
   }
 
   private constructor(cluster: SimulatedCluster, client: Client) {
@@ -105,7 +105,7 @@ class World implements AsyncDisposable {
 }
 
 test('a cluster of the version before is upgraded broker by broker, stays at its level until all are, and loses nothing', async () => {
-  await using w = await World.start('previous')
+  await using w = await Fixture.start('previous')
   assert.equal(w.level, NOW - 1)
   await w.restart(2, 'current')
   // Also where the controller is the one that is replaced, and where a broker of the version before becomes it.
@@ -128,14 +128,14 @@ test('a cluster of the version before is upgraded broker by broker, stays at its
 })
 
 test('a downgrade by one version works as long as the level was not raised', async () => {
-  await using w = await World.start('previous')
+  await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   for (const id of [3, 1, 2]) await w.restart(id, 'previous')
   await w.nothingIsLost()
 })
 
 test('a stopped broker of the previous version prevents a higher level, with which it could not start', async () => {
-  await using w = await World.start('previous')
+  await using w = await Fixture.start('previous')
   await w.restart(1, 'current')
   await w.restart(2, 'current')
   await w.cluster.stopBroker(3)
@@ -147,14 +147,14 @@ test('a stopped broker of the previous version prevents a higher level, with whi
 })
 
 test('the registration of a new version does not count any more once the previous version runs in its place', async () => {
-  await using w = await World.start('previous')
+  await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   await w.restart(2, 'previous')
   await assert.rejects(w.raise(), { error: 'INVALID_UPDATE_VERSION', message: /broker 2 supports only 1 to 3/ })
 })
 
 test('a new cluster starts at the latest level, and a broker that does not support it does not start', async () => {
-  await using w = await World.start('current')
+  await using w = await Fixture.start('current')
   assert.equal(w.level, NOW)
   await w.cluster.stopBroker(3)
   w.cluster.install(3, 'previous')
@@ -166,7 +166,7 @@ test('a new cluster starts at the latest level, and a broker that does not suppo
 })
 
 test('a cluster whose brokers may not know links gets none before its level is raised', async () => {
-  await using w = await World.start('current')
+  await using w = await Fixture.start('current')
   await w.force(2)
   await w.cluster.time.untilTrue(() => w.level === 2)
   // Such a broker would let producers write to the mirrors of a link.
@@ -176,7 +176,7 @@ test('a cluster whose brokers may not know links gets none before its level is r
 })
 
 test('brokers stop, and do not start again, if the level is higher than they support', async () => {
-  await using w = await World.start('current')
+  await using w = await Fixture.start('current')
   await w.force(NOW + 1)
   await w.cluster.time.untilTrue(() => w.cluster.ids.every((id) => !w.cluster.isRunning(id)))
   await assert.rejects(w.cluster.startBroker(1), {

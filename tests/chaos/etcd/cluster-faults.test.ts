@@ -34,7 +34,7 @@ interface ClusterSetup {
   readonly sessionMs?: number
 }
 
-interface World {
+interface Fixture {
   readonly t: TestContext
   readonly cluster: BrokerCluster
   readonly client: Client
@@ -47,7 +47,7 @@ interface World {
 async function underLoad(
   t: TestContext,
   { store, sessionMs = SESSION_MS }: ClusterSetup,
-  run: (world: World) => Promise<void>,
+  run: (fixture: Fixture) => Promise<void>,
 ): Promise<void> {
   const settings = [`broker.session.timeout.ms=${sessionMs}`]
   await using cluster = await BrokerCluster.start({ store, brokers: 3, settings })

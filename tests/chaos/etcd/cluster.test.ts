@@ -13,7 +13,7 @@ const options = { ...(await needs('etcd-server')), timeout: 120_000 }
 const TOPIC = 'kept'
 const ALL = [1, 2, 3]
 
-interface World {
+interface Fixture {
   readonly t: TestContext
   readonly cluster: BrokerCluster
   readonly client: Client
@@ -21,7 +21,7 @@ interface World {
 }
 
 /** Ends the leader. Resolves when records are acknowledged again, and the old leader is back in sync. */
-async function replaceLeader({ t, cluster, client, load }: World, how: 'kill' | 'stop'): Promise<void> {
+async function replaceLeader({ t, cluster, client, load }: Fixture, how: 'kill' | 'stop'): Promise<void> {
   const { leader, leaderEpoch } = await stateOf(client, TOPIC)
   load.takeLongestGapMs()
   const exit = await cluster.broker(leader)[how]()

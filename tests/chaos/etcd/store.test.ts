@@ -4,7 +4,7 @@ import { systemTimers } from '@ottla/base/time'
 import type { Lease, MetadataStore } from '@ottla/metadata'
 import type { EtcdStore } from '@ottla/metadata/etcd'
 import { COMPACT, type EtcdChannel, LEASE_REVOKE, RANGE } from '@ottla/metadata/testing/internals.ts'
-import { type StoreHarness, storeContract } from '@ottla/metadata/testing/store-contract.ts'
+import { type StoreFixture, storeContract } from '@ottla/metadata/testing/store-contract.ts'
 import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
@@ -14,7 +14,7 @@ import { TcpProxy } from './tcp-proxy.ts'
 const TIMEOUT = { timeoutMs: 5_000 }
 
 /** Stores on one etcd. Each has its own prefix, and its own connection. */
-class StoresOfOneEtcd implements StoreHarness, AsyncDisposable {
+class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
   readonly #etcd: EtcdMember
   readonly #channel: EtcdChannel
   readonly #opened = new Map<MetadataStore, { prefix: string; proxy: TcpProxy }>()

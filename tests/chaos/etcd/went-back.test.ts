@@ -21,7 +21,7 @@ const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.
 /** A store that has seen newer data than `older` has. Its next replies come from `older`. */
 async function withOlderAnswers(
   clock: Clock,
-  run: (world: {
+  run: (fixture: {
     store: EtcdStore
     etcd: EtcdMember
     older: EtcdMember

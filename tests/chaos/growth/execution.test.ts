@@ -33,7 +33,7 @@ const SILENT = {
 }
 
 /** Three brokers. The only partition of each topic is on the first one. */
-async function world(topics: readonly string[]) {
+async function fixture(topics: readonly string[]) {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 }))
   const connect = async () => await openClient({ bootstrap: cluster.bootstrap, ports: { timers: HASTY } })
@@ -71,7 +71,7 @@ async function replicasOf(client: Client): Promise<Record<string, readonly numbe
 test('a move of an outdated plan is skipped: a raised replication factor stays, a deleted topic is no error', {
   timeout: 30_000,
 }, async () => {
-  await using it = await world(['deleted', 'raised', 'same'])
+  await using it = await fixture(['deleted', 'raised', 'same'])
   const stale = await execution(
     it.client,
     ['deleted', 'raised', 'same'].map((topic) => moveTo(2, topic)),
@@ -86,7 +86,7 @@ test('a move of an outdated plan is skipped: a raised replication factor stays, 
 test('if the remaining moves wait for a missing broker, the run does the others and fails with its id', {
   timeout: 30_000,
 }, async () => {
-  await using it = await world(['to-the-living', 'to-the-gone'])
+  await using it = await fixture(['to-the-living', 'to-the-gone'])
   const running = await execution(it.client, [moveTo(2, 'to-the-living'), moveTo(3, 'to-the-gone')])
   await it.stopThird()
   await assert.rejects(running.run(), /moves wait for brokers that are not running: 3\n/)
@@ -96,7 +96,7 @@ test('if the remaining moves wait for a missing broker, the run does the others 
 test('the run also fails if a move waits for a missing broker that keeps its replica', {
   timeout: 30_000,
 }, async () => {
-  await using it = await world([])
+  await using it = await fixture([])
   await createTopics(it.client, [{ name: 'kept-by-the-gone', assignments: [[1, 3]] }])
   const move = { topic: 'kept-by-the-gone', partition: 0, from: [1, 3], to: [2, 3], bytes: 0 }
   const running = await execution(it.client, [move])
@@ -107,7 +107,7 @@ test('the run also fails if a move waits for a missing broker that keeps its rep
 test('a move that is cancelled meanwhile does not count as done, and no further move starts', {
   timeout: 30_000,
 }, async () => {
-  await using it = await world(['cancelled'])
+  await using it = await fixture(['cancelled'])
   const running = await execution(it.client, [moveTo(3, 'cancelled')])
   await it.stopThird()
   const ended = assert.rejects(running.run(), /moves were cancelled, or replaced by another reassignment: cancelled-0/)
@@ -122,7 +122,7 @@ test('a move that is cancelled meanwhile does not count as done, and no further 
 test('a run goes on after lost answers and failed connections, and leaves no throttle behind', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world(['one', 'two'])
+  await using it = await fixture(['one', 'two'])
   const { connections } = it.client
   const { any, to } = connections
   let calls = 0
@@ -159,7 +159,7 @@ test('a run goes on after lost answers and failed connections, and leaves no thr
 })
 
 test('a broker that joined after the plan does not end the run', { timeout: 30_000 }, async () => {
-  await using it = await world(['moved'])
+  await using it = await fixture(['moved'])
   const { state, running } = await readCluster(it.client, { signal })
   const brokers = state.brokers.filter(({ id }) => id !== 3)
   const { connections } = it.client
@@ -173,7 +173,7 @@ test('a broker that joined after the plan does not end the run', { timeout: 30_0
 })
 
 test('the throttle is removed from the running brokers if one broker is missing', { timeout: 30_000 }, async () => {
-  await using it = await world([])
+  await using it = await fixture([])
   const names = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate']
   const resources = ['1', '2'].map((name) => ({ type: 'broker', name }) as const)
   const rates = async () =>
@@ -198,7 +198,7 @@ async function run(connect: () => Promise<Client>, args: readonly string[], onOu
 }
 
 test('a broker can be drained if internal topics have a replica on every broker', { timeout: 30_000 }, async () => {
-  await using it = await world([])
+  await using it = await fixture([])
   await createTopics(it.client, [
     { name: '__consumer_offsets', assignments: [[3, 1, 2]] },
     { name: 'moved', assignments: [[3]] },
@@ -213,7 +213,7 @@ test('a broker can be drained if internal topics have a replica on every broker'
 test('draining fails if the broker still gets new partitions in the last round', {
   timeout: 30_000,
 }, async () => {
-  await using it = await world(['first'])
+  await using it = await fixture(['first'])
   let topics = 0
   const { exitCode, said } = await run(it.connect, ['cluster', 'drain', '1', '--execute'], async () => {
     await createTopics(it.client, [{ name: `later-${topics++}`, assignments: [[1]] }])

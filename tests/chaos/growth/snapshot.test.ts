@@ -14,7 +14,7 @@ const SESSION_MS = 9000
  * Nothing listens at the address of the second broker. The cluster lists this broker until its session ends, which may
  * be never.
  */
-async function world(sessionMs: number) {
+async function fixture(sessionMs: number) {
   const { time, broker, open } = await fakeCluster()
   const listed = () => [1, 2].filter((id) => id === 1 || time.monotonicMs() < sessionMs)
   const hostOf = (id: number) => ({ host: id === 1 ? 'broker' : 'dead', port: 9092 })
@@ -34,12 +34,12 @@ async function world(sessionMs: number) {
 }
 
 test('the cluster is read although a dead broker is still listed', async () => {
-  const { time, client } = await world(SESSION_MS)
+  const { time, client } = await fixture(SESSION_MS)
   const { state } = await settled(time, readCluster(client, { signal }), 60_000)
   assert.deepEqual(state.brokers, [{ id: 1, rack: null, host: 'broker' }])
 })
 
 test('a broker that stays listed and cannot be reached is an error', async () => {
-  const { time, client } = await world(Number.POSITIVE_INFINITY)
+  const { time, client } = await fixture(Number.POSITIVE_INFINITY)
   await assert.rejects(settled(time, readCluster(client, { signal }), 60_000))
 })

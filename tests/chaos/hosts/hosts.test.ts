@@ -19,7 +19,7 @@ const socket = require('node:net').connect({ host, port: ${BROKER_PORT}, timeout
 socket.on('connect', () => process.exit(0)).on('timeout', () => process.exit(1)).on('error', () => process.exit(1))`
 
 /** Two hosts, of which the first listens where a broker would. */
-async function world() {
+async function fixture() {
   const stack = new DisposableStack()
   const hosts = stack.use(new Hosts(2))
   const [first, second] = hosts.all as [Hosts['all'][0], Hosts['all'][0]]
@@ -48,7 +48,7 @@ async function connects(wrapper: readonly string[], address: string): Promise<bo
 }
 
 test('a host is cut off from whom it is to be, in each direction, until it is healed', options, async () => {
-  using made = await world()
+  using made = await fixture()
   const seen = async () => await Promise.all([made.isReachedByClients(), made.isReachedByPeers()])
   assert.deepEqual(await seen(), [true, true])
   const cuts: [Cut, boolean[]][] = [

@@ -60,11 +60,11 @@ export class SteadyClient implements AsyncDisposable {
   #complaints = ''
 
   /** `login` is a file with a SteadyLogin; kafkajs has none. */
-  constructor(kind: SteadyKind, world: { bootstrap: string; topic: string; partitions: number; login?: string }) {
+  constructor(kind: SteadyKind, fixture: { bootstrap: string; topic: string; partitions: number; login?: string }) {
     this.kind = kind
-    this.topic = world.topic
-    const login = world.login === undefined ? [] : [world.login]
-    const [command, ...args] = [...kind.command, world.bootstrap, world.topic, String(world.partitions), ...login]
+    this.topic = fixture.topic
+    const login = fixture.login === undefined ? [] : [fixture.login]
+    const [command, ...args] = [...kind.command, fixture.bootstrap, fixture.topic, String(fixture.partitions), ...login]
     this.#child = spawn(command!, args, { stdio: ['pipe', 'pipe', 'pipe'] })
     alive.add(this.#child)
     this.#child.stdin.on('error', () => {})

@@ -52,10 +52,10 @@ class Trial {
   readonly #cluster: HostCluster
   readonly #client: Client
 
-  constructor(scenario: Scenario, world: { cluster: HostCluster; client: Client }) {
+  constructor(scenario: Scenario, fixture: { cluster: HostCluster; client: Client }) {
     this.#scenario = scenario
-    this.#cluster = world.cluster
-    this.#client = world.client
+    this.#cluster = fixture.cluster
+    this.#client = fixture.client
   }
 
   async run(): Promise<TrialResult> {

@@ -6,7 +6,7 @@ import type { Decision } from './queue-words.ts'
 const PLACE = { partition: 0, offset: 7 }
 
 /** A ledger with one record. Its partition has the leader epoch 0, and from `leaderChangeMs` on another one. */
-function world({ leaderChangeMs = Infinity } = {}) {
+function fixture({ leaderChangeMs = Infinity } = {}) {
   const ledger = new QueueLedger({ deliveriesMax: 5 })
   for (let atMs = 0; atMs < 60_000; atMs += 200) ledger.leaders([atMs < leaderChangeMs ? 0 : 1], atMs)
   return {
@@ -21,7 +21,7 @@ function world({ leaderChangeMs = Infinity } = {}) {
 }
 
 test('nothing is wrong if a record comes again after its release, its lock and a lost connection, and is accepted once', () => {
-  const queue = world()
+  const queue = fixture()
   queue.got('a', 1_000)
   queue.said('a', 'release', 1_100)
   queue.got('b', 1_101)
@@ -34,7 +34,7 @@ test('nothing is wrong if a record comes again after its release, its lock and a
 })
 
 test('a record that nobody has finished is lost, unless it was given up after its deliveries', () => {
-  const queue = world()
+  const queue = fixture()
   queue.got('a', 1_000)
   assert.deepEqual(queue.faults(), ['0@7 was lost after 1 deliveries'])
   assert.deepEqual(queue.faults([{ count: 5, isRejected: false, atMs: 9_000 }]), [])
@@ -45,7 +45,7 @@ test('a record that nobody has finished is lost, unless it was given up after it
 
 test('a record that comes again after it was accepted is a fault, unless another leader did not know of it yet', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
-    const queue = world({ leaderChangeMs })
+    const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)
     queue.said('a', 'accept', 1_100)
     queue.stored('a', 1_200)
@@ -59,7 +59,7 @@ test('a record that comes again after it was accepted is a fault, unless another
 
 test('a record is with one consumer at a time, while the partition keeps its leader', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
-    const queue = world({ leaderChangeMs })
+    const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)
     queue.got('b', 3_000)
     queue.said('b', 'accept', 3_100)
@@ -71,7 +71,7 @@ test('a record is with one consumer at a time, while the partition keeps its lea
 test('a rejected record has one dead letter, an accepted one has none', () => {
   const letter = { count: 1, isRejected: true, atMs: 1_200 }
   for (const decision of ['reject', 'accept'] as const) {
-    const queue = world()
+    const queue = fixture()
     queue.got('a', 1_000)
     queue.said('a', decision, 1_100)
     queue.stored('a', 1_300)

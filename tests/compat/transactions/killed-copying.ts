@@ -71,7 +71,7 @@ export function isInTransaction({ atMs }: Kill, { transactions }: Pick<KilledCop
 }
 
 /** Everything that one call starts. */
-interface World {
+interface Fixture {
   readonly client: Client
   readonly applications: readonly Application[]
   /** The source, and the copy of each application. */
@@ -123,8 +123,8 @@ async function startCluster(etcd: EtcdMember): Promise<BrokerCluster> {
   })
 }
 
-async function copyRounds(world: World, options: KilledCopyingOptions): Promise<KilledCopying> {
-  const { client, applications, topics, kills } = world
+async function copyRounds(fixture: Fixture, options: KilledCopyingOptions): Promise<KilledCopying> {
+  const { client, applications, topics, kills } = fixture
   const { rounds, minutes, tell = () => {} } = options
   const readings = topics.map((topic) => new Reading(client, topic, PARTITIONS))
   await using producer = new Producer(client)

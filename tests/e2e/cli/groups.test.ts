@@ -31,7 +31,7 @@ const SETTINGS = {
 }
 
 /** A broker in this process, with a topic of three partitions. */
-async function world() {
+async function fixture() {
   const stack = new AsyncDisposableStack()
   const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS }))
   const bootstrap = broker.bootstrap
@@ -87,7 +87,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: a second member gets its share, and no record is lost or read twice`, {
     timeout: 60_000,
   }, async () => {
-    await using it = await world()
+    await using it = await fixture()
     const seen: string[] = []
     await it.produce(0, 300)
     const first = await member(it.client, { protocol }, seen)
@@ -119,7 +119,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: records without a committed offset are read again, the others are not`, {
     timeout: 60_000,
   }, async () => {
-    await using it = await world()
+    await using it = await fixture()
     await it.produce(0, 30)
     const options = { group: 'g', topics: ['t'], protocol, from: 'beginning', autoCommit: false } as const
     const read = async (count: number, commitAt: number): Promise<string[]> => {
@@ -141,7 +141,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 test('auto uses the consumer protocol if the broker supports it; the broker applies a pattern', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await createTopics(it.client, [
     { name: 'more-1', partitions: 2 },
     { name: 'less', partitions: 1 },
@@ -155,7 +155,7 @@ test('auto uses the consumer protocol if the broker supports it; the broker appl
 })
 
 test('classic: topics and partitions that are created later are read too', { timeout: 60_000 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   const { consumer, reading } = await member(it.client, { pattern: 't|later-.*', protocol: 'classic' }, [])
   await until(() => consumer.assignment.length === PARTITIONS)
   await createTopics(it.client, [{ name: 'later-1', partitions: 2 }])
@@ -171,7 +171,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: an admin removes a member and deletes offsets, but not those that a member reads`, {
     timeout: 60_000,
   }, async () => {
-    await using it = await world()
+    await using it = await fixture()
     await it.produce(0, 30)
     const seen: string[] = []
     const { consumer, reading } = await member(it.client, { protocol }, seen)
@@ -241,7 +241,7 @@ async function output(bootstrap: string, args: readonly string[], files: Readonl
 test('consume --group commits the records that it wrote, leaves when interrupted, and continues there', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.produce(0, 30)
   for (const [protocol, expected] of [
     ['classic', 30],
@@ -271,7 +271,7 @@ test('consume --group commits the records that it wrote, leaves when interrupted
 test('consume --group fails if its output cannot be written, and does not commit the lost records', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.produce(0, 30)
   const run = command(it.bootstrap, ['consume', 't', '--group', 'g'])
   await until(() => run.text().split('\n').length > 30)
@@ -287,7 +287,7 @@ test('consume --group fails if its output cannot be written, and does not commit
 })
 
 test('consume --group --count commits exactly the records that it wrote', { timeout: 60_000 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.produce(0, 30)
   const lines = async (count: number): Promise<string[]> => {
     const text = await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', String(count)])
@@ -301,7 +301,7 @@ test('consume --group --count commits exactly the records that it wrote', { time
 test('reset-offsets shows its plan, changes nothing without --execute, and sets offsets with it', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.produce(0, 30)
   await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '30'])
   const reset = ['group', 'reset-offsets', 'g']
@@ -359,7 +359,7 @@ test('reset-offsets shows its plan, changes nothing without --execute, and sets 
 test('groups are listed, and deleted with their offsets; an unknown group is exit code 4', {
   timeout: 60_000,
 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.produce(0, 3)
   await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '3', '--protocol', 'classic'])
   assert.match(

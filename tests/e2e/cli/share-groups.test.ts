@@ -12,7 +12,7 @@ import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 
 /** Two partitions with five records each. */
-async function world() {
+async function fixture() {
   const stack = new AsyncDisposableStack()
   const broker = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
   const client = stack.use(await openClient({ bootstrap: broker.bootstrap }))
@@ -45,7 +45,7 @@ async function world() {
 }
 
 test('a share group is set to the beginning, works off its records, and is deleted', { timeout: 60_000 }, async () => {
-  await using it = await world()
+  await using it = await fixture()
   // The group gets its first offsets, and with them its kind, from its first member.
   assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
   const first = it.run('consume', 't', '--share', 'work', '--count', '1')
@@ -77,7 +77,7 @@ test('a share group is set to the beginning, works off its records, and is delet
 })
 
 test('the description of a share group tells which records are with members, came back, and were given up', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
   await incrementalAlterConfigs(it.client, [{ resource: { type: 'group', name: 'work' }, changes }])
   await using worker = ShareConsumer.join(it.client, { group: 'work', topics: ['t'] })
@@ -99,7 +99,7 @@ test('the description of a share group tells which records are with members, cam
 })
 
 test('options that a share group does not need are refused', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const refused = await it.run('consume', 't', '--share', 'work', '--group', 'other')
   assert.equal(refused.code, 2)
   assert.match(refused.error, /leave it out with --share/)

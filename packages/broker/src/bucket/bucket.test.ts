@@ -9,7 +9,7 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { batchBaseOffset, batchesIn, batchRecordCount, endOffsetOf } from '@ottla/protocol/records'
 import { segmentName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
 import { DeletedTopics } from '../partition/remote/deleted-topics.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 import { manifestsIn, objectPart } from './access.ts'
@@ -49,8 +49,8 @@ async function filled({
   bytes?: number
 } = {}) {
   const opened = await openTieredBroker({ configs })
-  const { world, client } = opened
-  const { objects: store, time } = world
+  const { fixture, client } = opened
+  const { objects: store, time } = fixture
   for (let at = 0; at < count; at++) {
     const records = [{ value: 'v'.repeat(bytes), timestampMs: NOW_MS + at }]
     await produceOne(client, batchOf({ records, producerId: 7, producerEpoch: 0, baseSequence: at }))
@@ -101,7 +101,7 @@ async function readAll(client: RawClient, { topic = 't', offset = 0 } = {}): Pro
 
 /** As the topic `copy` of the same broker. */
 async function attach(
-  { world, client, access, place }: Awaited<ReturnType<typeof filled>>,
+  { fixture, client, access, place }: Awaited<ReturnType<typeof filled>>,
   recovered: RecoveredPartition,
 ) {
   const [earlier] = await stagedTopics(access, place.clusterId)
@@ -112,8 +112,8 @@ async function attach(
     'retention.ms': '-1',
     [ATTACHMENT]: formatAttachment({ ...topic, leaderEpoch }),
   }
-  assert.equal(await world.createTopic(client, 'copy', { configs }), topic.topicId)
-  await world.time.run(2000)
+  assert.equal(await fixture.createTopic(client, 'copy', { configs }), topic.topicId)
+  await fixture.time.run(2000)
 }
 
 test('verify names the offsets of missing, truncated and corrupt objects, and of gaps', async () => {
@@ -228,15 +228,15 @@ test('of two histories, that of the later leader is recovered', () => {
 
 test('the leader names the offsets of a lost object, and consumers pass them after a rebuild', async () => {
   await using bucket = await filled()
-  const { world, client, store } = bucket
+  const { fixture, client, store } = bucket
   const described = async () => (await client.ask(DescribeRemoteLogs, 0, { topic: 't' })).partitions[0]!.error
   await store.delete([bucket.keyOf(2)])
-  await world.time.until(fetchOne(await world.connect({ isPatient: true }), { offset: 2 }))
+  await fixture.time.until(fetchOne(await fixture.connect({ isPatient: true }), { offset: 2 }))
   assert.match((await described())!, /offsets from 2 to 2 of "t-0" does not exist.* below 3$/)
   const recovered = await bucket.recover()
   assert.deepEqual(recovered.lost, [{ startOffset: 2, endOffset: 3 }])
   await rebuildManifest(bucket.access, recovered)
-  await world.time.run(620_000)
+  await fixture.time.run(620_000)
   assert.deepEqual(await readAll(client), [0, 1, 3, 4, 5, 6])
   assert.equal(await described(), null)
   assert.deepEqual(await bucket.verify(true), [])
@@ -355,23 +355,23 @@ test('the sweep of unknown topics spares a topic that is created while it delete
 
 test('a partition whose records were all deleted keeps its next offset', async () => {
   await using bucket = await filled()
-  const { world, client } = bucket
+  const { fixture, client } = bucket
   await client.ask(DeleteRecords, 2, {
     topics: [{ name: 't', partitions: [{ partitionIndex: 0, offset: 7 }] }],
     timeoutMs: 1000,
   })
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   await attach(bucket, await bucket.recover())
   assert.deepEqual(await readAll(client, { topic: 'copy', offset: 6 }), [])
   assert.equal((await produceOne(client, batchOf(), { topic: 'copy' })).baseOffset, 7)
 })
 
 test('a topic cannot be created with an id that is invalid or in use', async () => {
-  await using world = await StillWorld.start({ settings: TIERED_BROKER })
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start({ settings: TIERED_BROKER })
+  const client = await fixture.connect()
   const create = (value: string) =>
-    world.createTopic(client, 'copy', { configs: { 'remote.storage.enable': 'true', [ATTACHMENT]: value } })
-  const topicId = await world.createTopic(client, 't')
+    fixture.createTopic(client, 'copy', { configs: { 'remote.storage.enable': 'true', [ATTACHMENT]: value } })
+  const topicId = await fixture.createTopic(client, 't')
   await assert.rejects(create(`${topicId}:1`), /already exists/)
   for (const value of ['', '../x:1', `${'A'.repeat(22)}:1`, `${'B'.repeat(21)}A:0`])
     await assert.rejects(create(value), /is reserved/)

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { batchOf, fetchOne, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, produceOne, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const SEQUENCE_MAX = 0x7fff_ffff
 
 /** A producer that sends batches with any epoch and sequence, and hears `NONE 3` or the like. */
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {
-  const world = await StillWorld.start({ settings: options.settings ?? {} })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { configs: options.configs ?? {} })
+  const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { configs: options.configs ?? {} })
   const { producerId } = await client.ask(InitProducerId, 4, { transactionalId: null, transactionTimeoutMs: 1000 })
   const send = sender(client, producerId)
-  return { world, client, producerId, send, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { fixture, client, producerId, send, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 function sender(client: RawClient, producerId: number) {
@@ -85,10 +85,10 @@ test('after the largest sequence comes 0, also inside a batch, and duplicates ar
 
 test('the duplicate’s answer has the time of the first append', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
-  const { client, world, producerId } = opened
+  const { client, fixture, producerId } = opened
   const batch = batchOf({ producerId, producerEpoch: 0, baseSequence: 0 })
   const first = await produceOne(client, batch)
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   const second = await produceOne(client, batch)
   assert.equal(second.logAppendTimeMs, first.logAppendTimeMs)
 })
@@ -108,8 +108,8 @@ test('a restarted broker knows the last batch of each producer', async () => {
   const opened = await open()
   assert.equal(await opened.send(0), 'NONE 0')
   assert.equal(await opened.send(1), 'NONE 1')
-  await using world = await opened.world.restart()
-  const send = sender(await world.connect(), opened.producerId)
+  await using fixture = await opened.fixture.restart()
+  const send = sender(await fixture.connect(), opened.producerId)
   assert.equal(await send(1), 'NONE 1')
   assert.equal(await send(3), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1')
   assert.equal(await send(2), 'NONE 2')
@@ -118,8 +118,8 @@ test('a restarted broker knows the last batch of each producer', async () => {
 test('a producer that was silent for producer.id.expiration.ms is forgotten', async () => {
   await using opened = await open({ settings: { 'producer.id.expiration.ms': '60000' } })
   assert.equal(await opened.send(0), 'NONE 0')
-  await opened.world.time.run(59_000)
+  await opened.fixture.time.run(59_000)
   assert.equal(await opened.send(7), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1')
-  await opened.world.time.run(2000)
+  await opened.fixture.time.run(2000)
   assert.equal(await opened.send(7), 'NONE 1')
 })

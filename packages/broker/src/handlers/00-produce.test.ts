@@ -7,6 +7,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { batchAttributes, batchMaxTimestamp, checkCrc, compressionOf, sealCrc } from '@ottla/protocol/records'
 import {
+  BrokerFixture,
   batchOf,
   fetchOne,
   NOW_MS,
@@ -14,25 +15,24 @@ import {
   produceOne,
   produceRequest,
   type Settings,
-  StillWorld,
 } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 /** A broker with the topic `t` and a client. */
 async function open(options: { settings?: Settings; configs?: Settings; partitions?: number; disk?: MemoryDisk } = {}) {
   const { settings = {}, configs = {}, partitions = 1, disk } = options
-  const world = await StillWorld.start({ settings, ...(disk ? { disk } : {}) })
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't', { configs, partitions })
-  return { world, client, topicId, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings, ...(disk ? { disk } : {}) })
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't', { configs, partitions })
+  return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 /** Makes an internal topic, as clients that look for it do. */
-async function openInternal(world: StillWorld): Promise<{ plain: RawClient; admin: RawClient }> {
-  const plain = await world.connect()
+async function openInternal(fixture: BrokerFixture): Promise<{ plain: RawClient; admin: RawClient }> {
+  const plain = await fixture.connect()
   await plain.ask(Metadata, 12, { topics: [{ name: '__consumer_offsets' }] })
-  await world.time.settle()
-  return { plain, admin: await world.connect({ clientId: '__admin_client' }) }
+  await fixture.time.settle()
+  return { plain, admin: await fixture.connect({ clientId: '__admin_client' }) }
 }
 
 const TRANSACTIONAL = { transactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
@@ -52,7 +52,7 @@ test('a batch is appended in every version and with all acks, and the reply has 
     }
   }
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 0 }))
-  await opened.world.time.settle()
+  await opened.fixture.time.settle()
   assert.equal((await fetchOne(client)).highWatermark, next + 1)
 })
 
@@ -110,8 +110,8 @@ test('zstd needs version 7', async () => {
 
 test('a request with several faults gets the error that Kafka checks first', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
-  const { world } = opened
-  const { plain } = await openInternal(world)
+  const { fixture } = opened
+  const { plain } = await openInternal(fixture)
   const [zstd, tooLarge] = [batchOf({ codec: 'zstd' }), batchOf({ records: [{ value: 'v'.repeat(1_100_000) }] })]
   const internal = '__consumer_offsets'
   // Existence, then shape, then acks, then whose topic it is, then what is in the batch.
@@ -126,7 +126,7 @@ test('a request with several faults gets the error that Kafka checks first', asy
 
 test('only Kafka’s admin client may produce to internal topics', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
-  const { plain, admin } = await openInternal(opened.world)
+  const { plain, admin } = await openInternal(opened.fixture)
   const topic = '__consumer_offsets'
   assert.equal(await produceError(plain, batchOf(), { topic }), 'INVALID_TOPIC_EXCEPTION')
   assert.equal(await produceError(admin, batchOf(), { topic }), 'NONE')
@@ -174,7 +174,7 @@ test('transactional batches of two producers in one request are refused', async 
 
 test('records that are null fail the whole request', async () => {
   await using opened = await open({ partitions: 2 })
-  const { client, world } = opened
+  const { client, fixture } = opened
   const partitionData = [
     { index: 0, records: batchOf() },
     { index: 1, records: null },
@@ -185,7 +185,7 @@ test('records that are null fail the whole request', async () => {
     [-1, -1],
   )
   assert.equal((await fetchOne(client)).highWatermark, 0)
-  assert.equal(world.logger.lines.filter(({ level }) => level === 'error').length, 1)
+  assert.equal(fixture.logger.lines.filter(({ level }) => level === 'error').length, 1)
 })
 
 test('partitions that fail do not affect the others, and each has its own error', async () => {
@@ -230,14 +230,14 @@ test('a partition named twice in one request gets both batches, in order', async
 
 test('with acks=0 there is no reply on success, and an error closes the connection', async () => {
   await using opened = await open()
-  const { client, world } = opened
+  const { client, fixture } = opened
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 0 }))
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(client.takeFrame(), null)
   assert.equal((await fetchOne(client)).highWatermark, 1)
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 0, topic: 'none' }))
   assert.equal(await client.frame(), null)
-  assert.match(world.logger.lines.at(-1)!.message, /acks=0 failed with error 3/)
+  assert.match(fixture.logger.lines.at(-1)!.message, /acks=0 failed with error 3/)
 })
 
 test('the reply names bad records from version 8 on', async () => {
@@ -261,14 +261,14 @@ test('timestamps far from the broker’s clock are refused', async () => {
   assert.equal(await at(NOW_MS - 1000), 'NONE')
   assert.equal(await at(NOW_MS - 1001), 'INVALID_TIMESTAMP')
   assert.equal(await at(NOW_MS + 501), 'INVALID_TIMESTAMP')
-  opened.world.time.jumpWall(1)
+  opened.fixture.time.jumpWall(1)
   assert.equal(await at(NOW_MS + 501), 'NONE')
 })
 
 test('a LogAppendTime topic stores the time of the append and returns it', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
-  const { client, world } = opened
-  const wallMs = world.time.wallMs()
+  const { client, fixture } = opened
+  const wallMs = fixture.time.wallMs()
   const { logAppendTimeMs } = await produceOne(client, batchOf({ records: [{ timestampMs: 1 }] }))
   assert.equal(logAppendTimeMs, wallMs)
   assert.equal(batchMaxTimestamp((await fetchOne(client)).records!, 0), wallMs)
@@ -288,52 +288,52 @@ test('min.insync.replicas is capped at the number of replicas', async () => {
 
 test('acks=all waits for the sync, acks=1 does not, and replies keep the order of the requests', async () => {
   await using opened = await open()
-  const { client, world } = opened
-  world.disk.holdSyncs()
+  const { client, fixture } = opened
+  fixture.disk.holdSyncs()
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 1 }), 1)
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(client.takeFrame()?.readInt32BE(0), 1)
   client.send(Produce, 12, produceRequest(batchOf(), { acks: -1 }), 2)
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 1 }), 3)
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(client.takeFrame(), null)
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.deepEqual([client.takeFrame()?.readInt32BE(0), client.takeFrame()?.readInt32BE(0)], [2, 3])
 })
 
 test('a sync that takes longer than the producer’s timeout is answered REQUEST_TIMED_OUT, and the batch stays', async () => {
   await using opened = await open()
-  const { client, world } = opened
-  world.disk.holdSyncs()
+  const { client, fixture } = opened
+  fixture.disk.holdSyncs()
   client.send(Produce, 12, produceRequest(batchOf(), { timeoutMs: 1500 }))
-  await world.time.run(1499)
+  await fixture.time.run(1499)
   assert.equal(client.takeFrame(), null)
-  await world.time.run(1)
+  await fixture.time.run(1)
   const reply = await client.receive(Produce, 12)
   const { errorCode, baseOffset } = reply!.responses[0]!.partitionResponses[0]!
   assert.deepEqual([errorName(errorCode), baseOffset], ['REQUEST_TIMED_OUT', -1])
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.equal((await fetchOne(client)).highWatermark, 1)
 })
 
 test('a producer with a timeout of 0 gets its reply after the sync if that takes less than a second', async () => {
   await using opened = await open()
-  const { client, world } = opened
-  world.disk.holdSyncs()
+  const { client, fixture } = opened
+  fixture.disk.holdSyncs()
   client.send(Produce, 12, produceRequest(batchOf(), { timeoutMs: 0 }))
-  await world.time.run(999)
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  await fixture.time.run(999)
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   const reply = await client.receive(Produce, 12)
   assert.equal(errorName(reply!.responses[0]!.partitionResponses[0]!.errorCode), 'NONE')
 })
 
 test('on a full disk only the partition that met it gets KAFKA_STORAGE_ERROR', async () => {
   await using opened = await open({ partitions: 2 })
-  const { client, world } = opened
-  world.disk.failNext({ operation: 'write', path: './data/t-0/00000000000000000000.log', code: 'ENOSPC' })
+  const { client, fixture } = opened
+  fixture.disk.failNext({ operation: 'write', path: './data/t-0/00000000000000000000.log', code: 'ENOSPC' })
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
   assert.equal(await produceError(client, batchOf(), { partition: 1 }), 'NONE')
@@ -341,10 +341,10 @@ test('on a full disk only the partition that met it gets KAFKA_STORAGE_ERROR', a
 
 test('a log that cannot begin a new segment fails only its own partition', async () => {
   await using opened = await open({ partitions: 2, configs: { 'segment.bytes': '1048576' } })
-  const { client, world } = opened
+  const { client, fixture } = opened
   const large = batchOf({ records: [{ value: 'v'.repeat(700_000) }] })
   assert.equal(await produceError(client, large), 'NONE')
-  world.disk.failNext({ operation: 'create', code: 'ENOSPC' })
+  fixture.disk.failNext({ operation: 'create', code: 'ENOSPC' })
   const partitionData = [0, 1].map((index) => ({ index, records: large }))
   const reply = await client.ask(Produce, 12, { acks: -1, timeoutMs: 1000, topicData: [{ name: 't', partitionData }] })
   const errors = reply.responses[0]!.partitionResponses.map(({ errorCode }) => errorName(errorCode))
@@ -365,8 +365,8 @@ test('requests behind a batch that is inspected in the thread keep their order',
 
 test('a batch that is inspected in the thread gets the time of its append, and a right checksum', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
-  const { client, world } = opened
-  await world.time.run(5000)
+  const { client, fixture } = opened
+  await fixture.time.run(5000)
   const { logAppendTimeMs } = await produceOne(
     client,
     batchOf({ codec: 'lz4', records: [{ value: Buffer.alloc(5_000_000) }] }),

@@ -4,17 +4,17 @@ import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
-import { batchOf, type FetchInput, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, type FetchInput, produceOne, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const VERSION = 12
 type Input = Partial<FetchInput>
 
 async function open(options: { settings?: Settings } = {}) {
-  const world = await StillWorld.start({ settings: options.settings ?? {} })
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't', { partitions: 3 })
-  return { world, client, topicId, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't', { partitions: 3 })
+  return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 /** Partitions of `t`, each with the offset to read from. */
@@ -110,7 +110,7 @@ test('a wrong session id, epoch or kind of topic names gets an error for the who
 test('a session may be used over another connection', async () => {
   await using opened = await open()
   const { id } = await ask(opened.client, 0, 0, { topics: asking([0, 0]) })
-  assert.equal((await ask(await opened.world.connect(), id, 1)).error, 'NONE')
+  assert.equal((await ask(await opened.fixture.connect(), id, 1)).error, 'NONE')
 })
 
 test('a partition with data goes to the end, so that the others get their turn', async () => {
@@ -134,12 +134,12 @@ test('a partition with data goes to the end, so that the others get their turn',
 
 test('an incremental fetch waits for records like any other, and its reply names only changes', async () => {
   await using opened = await open()
-  const { client, world } = opened
+  const { client, fixture } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0], [1, 0]) })
   client.send(Fetch, VERSION, { maxWaitMs: 1000, minBytes: 1, topics: [], sessionId: id, sessionEpoch: 1 })
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(client.takeFrame(), null)
-  await produceOne(await world.connect(), batchOf(), { partition: 1 })
+  await produceOne(await fixture.connect(), batchOf(), { partition: 1 })
   const reply = await client.receive(Fetch, VERSION)
   assert.deepEqual(
     reply!.responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex)),

@@ -6,12 +6,12 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import {
+  BrokerFixture,
   batchOf,
   type FetchOptions,
   fetchRequest,
   produceOne,
   produceRequest,
-  StillWorld,
 } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
@@ -19,19 +19,19 @@ const VERSION = 12
 type Reply = ResponseOf<typeof Fetch>
 
 async function open(options: { partitions?: number } = {}) {
-  const world = await StillWorld.start()
-  const [client, producer] = [await world.connect(), await world.connect()]
-  const topicId = await world.createTopic(client, 't', { partitions: options.partitions ?? 1 })
+  const fixture = await BrokerFixture.start()
+  const [client, producer] = [await fixture.connect(), await fixture.connect()]
+  const topicId = await fixture.createTopic(client, 't', { partitions: options.partitions ?? 1 })
   const park = async (fetch: FetchOptions = {}) => {
     client.send(Fetch, VERSION, fetchRequest({ maxWaitMs: 1000, ...fetch }))
-    await world.time.settle()
+    await fixture.time.settle()
   }
-  return { world, client, producer, topicId, park, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { fixture, client, producer, topicId, park, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 /** The reply, if it is there. */
-async function answered(client: RawClient, world: StillWorld): Promise<Reply | null> {
-  await world.time.settle()
+async function answered(client: RawClient, fixture: BrokerFixture): Promise<Reply | null> {
+  await fixture.time.settle()
   const frame = client.takeFrame()
   if (frame === null) return null
   return decodeResponse(Fetch, VERSION, frame)
@@ -44,22 +44,22 @@ function offsetsOf(reply: Reply | null, index = 0): number[] {
 
 test('a fetch at the end of the log waits for maxWaitMs and gets an empty reply', async () => {
   await using opened = await open()
-  const { world, client, park } = opened
+  const { fixture, client, park } = opened
   await park()
-  await world.time.run(999)
-  assert.equal(await answered(client, world), null)
-  await world.time.run(1)
-  const reply = await answered(client, world)
+  await fixture.time.run(999)
+  assert.equal(await answered(client, fixture), null)
+  await fixture.time.run(1)
+  const reply = await answered(client, fixture)
   assert.deepEqual([reply!.responses[0]!.partitions[0]!.errorCode, offsetsOf(reply)], [0, []])
 })
 
 test('a fetch without a session that waits for many bytes looks only at partitions that have changed', async () => {
   await using opened = await open({ partitions: 50 })
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   const records = batchOf({ records: [{ value: Buffer.alloc(1000) }] })
   await produceOne(producer, records, { partition: 7 })
   let looks = 0
-  for (const partition of world.broker.partitions()) {
+  for (const partition of fixture.broker.partitions()) {
     const readableEnd = partition.reads.readableEnd.bind(partition.reads)
     partition.reads.readableEnd = (reader) => {
       looks++
@@ -70,13 +70,13 @@ test('a fetch without a session that waits for many bytes looks only at partitio
   const [first] = asked.topics![0]!.partitions!
   const partitions = Array.from({ length: 50 }, (_, partition) => ({ ...first!, partition }))
   client.send(Fetch, VERSION, { ...asked, topics: [{ topic: 't', partitions }] })
-  await world.time.settle()
+  await fixture.time.settle()
   looks = 0
   for (const partition of [1, 2, 2]) await produceOne(producer, records, { partition })
-  assert.equal(await answered(client, world), null)
+  assert.equal(await answered(client, fixture), null)
   assert.ok(looks < 20, `${looks} looks`)
   await produceOne(producer, records, { partition: 3 })
-  const reply = await answered(client, world)
+  const reply = await answered(client, fixture)
   const withRecords = reply!.responses[0]!.partitions.filter(({ records }) => records!.length > 0)
   assert.deepEqual(
     withRecords.map(({ partitionIndex }) => partitionIndex),
@@ -86,7 +86,7 @@ test('a fetch without a session that waits for many bytes looks only at partitio
 
 test('a fetch is answered at once if the next records do not fit into its reply', async () => {
   await using opened = await open({ partitions: 2 })
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   const records = batchOf({ records: [{ value: Buffer.alloc(600) }] })
   for (const partition of [0, 1]) await produceOne(producer, records, { partition })
   for (const isolationLevel of [0, 1]) {
@@ -94,14 +94,14 @@ test('a fetch is answered at once if the next records do not fit into its reply'
     const [first] = asked.topics![0]!.partitions!
     const partitions = [0, 1].map((partition) => ({ ...first!, partition }))
     client.send(Fetch, VERSION, { ...asked, topics: [{ topic: 't', partitions }] })
-    const reply = await answered(client, world)
+    const reply = await answered(client, fixture)
     assert.deepEqual([offsetsOf(reply, 0), offsetsOf(reply, 1)], [[0], []])
   }
 })
 
 test('a fetch with maxWaitMs or minBytes of 0 is answered at once', async () => {
   await using opened = await open()
-  const { world, client, park } = opened
+  const { fixture, client, park } = opened
   for (const fetch of [
     { maxWaitMs: 0 },
     { maxWaitMs: -1 },
@@ -111,13 +111,13 @@ test('a fetch with maxWaitMs or minBytes of 0 is answered at once', async () => 
     { topics: [] },
   ]) {
     await park(fetch)
-    assert.notEqual(await answered(client, world), null, JSON.stringify(fetch))
+    assert.notEqual(await answered(client, fixture), null, JSON.stringify(fetch))
   }
 })
 
 test('an error is answered at once, together with available records', async () => {
   await using opened = await open({ partitions: 2 })
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())
   const asked = { fetchOffset: 0, partitionMaxBytes: 1000 }
   const partitions = [
@@ -128,7 +128,7 @@ test('an error is answered at once, together with available records', async () =
     ...fetchRequest({ maxWaitMs: 1000, minBytes: 10_000 }),
     topics: [{ topic: 't', partitions }],
   })
-  const reply = await answered(client, world)
+  const reply = await answered(client, fixture)
   assert.deepEqual(
     reply!.responses[0]!.partitions.map(({ errorCode }) => errorName(errorCode)),
     ['NONE', 'OFFSET_OUT_OF_RANGE'],
@@ -138,121 +138,121 @@ test('an error is answered at once, together with available records', async () =
 
 test('a missing partition does not end the wait for others, and its error comes at the end', async () => {
   await using opened = await open()
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())
   const asked = { fetchOffset: 0, partitionMaxBytes: 1000 }
   const partitions = [0, 7].map((partition) => ({ ...asked, partition }))
   const fetch = fetchRequest({ maxWaitMs: 1000, minBytes: 10_000 })
   client.send(Fetch, VERSION, { ...fetch, topics: [{ topic: 't', partitions }] })
-  assert.equal(await answered(client, world), null)
-  await world.time.run(1000)
-  const reply = await answered(client, world)
+  assert.equal(await answered(client, fixture), null)
+  await fixture.time.run(1000)
+  const reply = await answered(client, fixture)
   const errors = reply!.responses[0]!.partitions.map(({ errorCode }) => errorName(errorCode))
   assert.deepEqual(errors, ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
   client.send(Fetch, VERSION, { ...fetch, topics: [{ topic: 't', partitions: [partitions[1]!] }] })
-  assert.notEqual(await answered(client, world), null, 'there is nothing to wait for')
+  assert.notEqual(await answered(client, fixture), null, 'there is nothing to wait for')
 })
 
 test('a produce wakes a waiting fetch, whatever its acks', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   for (const [offset, acks] of [
     [0, 1],
     [1, -1],
     [2, 0],
   ] as const) {
     await park({ offset })
-    assert.equal(await answered(client, world), null)
+    assert.equal(await answered(client, fixture), null)
     producer.send(Produce, 12, produceRequest(batchOf(), { acks }))
-    assert.deepEqual(offsetsOf(await answered(client, world)), [offset], `acks ${acks}`)
+    assert.deepEqual(offsetsOf(await answered(client, fixture)), [offset], `acks ${acks}`)
   }
 })
 
 test('a waiting fetch sees an acks=all batch only when it is synced', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   await park()
-  world.disk.holdSyncs()
+  fixture.disk.holdSyncs()
   producer.send(Produce, 12, produceRequest(batchOf()))
-  assert.equal(await answered(client, world), null)
-  world.disk.releaseSyncs()
-  assert.deepEqual(offsetsOf(await answered(client, world)), [0])
+  assert.equal(await answered(client, fixture), null)
+  fixture.disk.releaseSyncs()
+  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0])
 })
 
 test('a fetch waits for minBytes, and holds no memory meanwhile', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   const bytes = batchOf().length
   await park({ minBytes: 3 * bytes })
   for (let i = 0; i < 2; i++) {
     await produceOne(producer, batchOf())
-    assert.equal(await answered(client, world), null)
+    assert.equal(await answered(client, fixture), null)
   }
   await produceOne(producer, batchOf())
-  assert.deepEqual(offsetsOf(await answered(client, world)), [0, 1, 2])
+  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1, 2])
   await park({ minBytes: 4 * bytes })
-  await world.time.run(1000)
-  assert.deepEqual(offsetsOf(await answered(client, world)), [0, 1, 2], 'what there is when the time is over')
+  await fixture.time.run(1000)
+  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1, 2], 'what there is when the time is over')
 })
 
 test('minBytes is capped at maxBytes', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   await produceOne(producer, batchOf())
   await park({ minBytes: 1_000_000, maxBytes: 10 })
-  assert.deepEqual(offsetsOf(await answered(client, world)), [0])
+  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0])
 })
 
 test('a fetch does not wait for minBytes if a second read would bring more', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   for (let i = 0; i < 3; i++) await produceOne(producer, batchOf())
   await park({ minBytes: 1_000_000, partitionMaxBytes: 2 * batchOf().length })
-  assert.deepEqual(offsetsOf(await answered(client, world)), [0, 1])
+  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1])
 })
 
 test('the bytes of all partitions count for minBytes', async () => {
   await using opened = await open({ partitions: 2 })
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   const partitions = [0, 1].map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1000 }))
   client.send(Fetch, VERSION, {
     ...fetchRequest({ maxWaitMs: 1000, minBytes: 2 * batchOf().length }),
     topics: [{ topic: 't', partitions }],
   })
   await produceOne(producer, batchOf(), { partition: 1 })
-  assert.equal(await answered(client, world), null)
+  assert.equal(await answered(client, fixture), null)
   await produceOne(producer, batchOf(), { partition: 0 })
-  const reply = await answered(client, world)
+  const reply = await answered(client, fixture)
   assert.deepEqual([offsetsOf(reply, 0), offsetsOf(reply, 1)], [[0], [0]])
 })
 
 test('the deletion of a topic wakes fetches that wait for it', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   await park()
   await producer.ask(DeleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
-  const reply = await answered(client, world)
+  const reply = await answered(client, fixture)
   assert.equal(errorName(reply!.responses[0]!.partitions[0]!.errorCode), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
 test('several fetches can wait on one connection, and are answered in order', async () => {
   await using opened = await open()
-  const { world, client, producer } = opened
+  const { fixture, client, producer } = opened
   for (let id = 1; id <= 100; id++) client.send(Fetch, VERSION, fetchRequest({ maxWaitMs: 1000 }), id)
-  await world.time.settle()
+  await fixture.time.settle()
   await produceOne(producer, batchOf())
-  await world.time.settle()
+  await fixture.time.settle()
   for (let id = 1; id <= 100; id++) assert.equal(client.takeFrame()?.readInt32BE(0), id)
 })
 
 test('a client that disconnects while its fetch waits leaves no timer and no memory', async () => {
   await using opened = await open()
-  const { world, client, producer, park } = opened
+  const { fixture, client, producer, park } = opened
   await produceOne(producer, batchOf())
-  const timers = world.time.pendingTimers
+  const timers = fixture.time.pendingTimers
   await park({ minBytes: 10_000, maxWaitMs: 100_000 })
-  assert.equal(world.time.pendingTimers, timers + 1)
+  assert.equal(fixture.time.pendingTimers, timers + 1)
   client[Symbol.dispose]()
-  await world.time.settle()
-  assert.equal(world.time.pendingTimers, timers)
+  await fixture.time.settle()
+  assert.equal(fixture.time.pendingTimers, timers)
 })

@@ -7,6 +7,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import {
+  BrokerFixture,
   batchOf,
   type FetchInput,
   type FetchReply,
@@ -15,16 +16,15 @@ import {
   produceOne,
   produceRequest,
   type Settings,
-  StillWorld,
 } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 async function open(options: { partitions?: number; settings?: Settings } = {}) {
-  const world = await StillWorld.start({ settings: options.settings ?? {} })
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't', { partitions: options.partitions ?? 1 })
-  return { world, client, topicId, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't', { partitions: options.partitions ?? 1 })
+  return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 /** Batches of these many records each. */
@@ -101,20 +101,20 @@ test('an offset outside of the log is out of range, and the reply has no other o
 
 test('uncommitted records are not sent, and asking for them is no error', async () => {
   await using opened = await open()
-  const { client, world } = opened
+  const { client, fixture } = opened
   await fill(client, [1])
-  world.disk.holdSyncs()
-  const producer = await world.connect()
+  fixture.disk.holdSyncs()
+  const producer = await fixture.connect()
   for (let i = 0; i < 2; i++) producer.send(Produce, 12, produceRequest(batchOf(), { timeoutMs: 10_000 }))
-  await world.time.settle()
+  await fixture.time.settle()
   assert.deepEqual(offsetsOf(await fetchOne(client, { offset: 0 })), [0])
   for (const offset of [1, 2, 3]) {
     const reply = await fetchOne(client, { offset })
     assert.deepEqual([reply.errorCode, reply.highWatermark, offsetsOf(reply)], [0, 1, []], `offset ${offset}`)
   }
   assert.equal(errorName((await fetchOne(client, { offset: 4 })).errorCode), 'OFFSET_OUT_OF_RANGE')
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.deepEqual(offsetsOf(await fetchOne(client, { offset: 1 })), [1, 2])
 })
 
@@ -244,9 +244,9 @@ test('aborted transactions are an empty list for read_committed, and null otherw
 
 test('a failed log gets a storage error, and before version 6 NOT_LEADER_OR_FOLLOWER', async () => {
   await using opened = await open({ settings: { 'log.journal': 'false' } })
-  const { client, world } = opened
+  const { client, fixture } = opened
   await fill(client, [1])
-  world.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
+  fixture.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
   await produceOne(client, batchOf())
   const errorAt = async (version: number) => errorName((await fetchOne(client, { version })).errorCode)
   assert.equal(await errorAt(5), 'NOT_LEADER_OR_FOLLOWER')
@@ -256,8 +256,8 @@ test('a failed log gets a storage error, and before version 6 NOT_LEADER_OR_FOLL
 test('records that are no longer in memory are read from their file, also by many readers at once', async () => {
   const opened = await open()
   await fill(opened.client, [2, 2, 2], { valueBytes: 1000 })
-  await using world = await opened.world.restart()
-  const clients = await Promise.all([world.connect(), world.connect()])
+  await using fixture = await opened.fixture.restart()
+  const clients = await Promise.all([fixture.connect(), fixture.connect()])
   for (const client of clients) client.send(Fetch, 12, fetchRequest({ offset: 3 }))
   for (const client of clients) {
     const reply = await client.receive(Fetch, 12)
@@ -278,24 +278,24 @@ test('several partitions read from their files side by side are served as from m
     [2 * size, size, [0, 1, 1, 0]],
   ] as const) {
     // Started anew for each: what was read once is in memory.
-    opened.world = await opened.world.restart()
-    const replies = await fetchMany(await opened.world.connect(), Array(4).fill({ partitionMaxBytes }), { maxBytes })
+    opened.fixture = await opened.fixture.restart()
+    const replies = await fetchMany(await opened.fixture.connect(), Array(4).fill({ partitionMaxBytes }), { maxBytes })
     assert.deepEqual(
       replies.map((reply) => offsetsOf(reply).length),
       expected,
     )
   }
-  await opened.world[Symbol.asyncDispose]()
+  await opened.fixture[Symbol.asyncDispose]()
 })
 
 test('a damaged log does not starve a later partition whose batch exceeds its limit', async () => {
   const opened = await open({ partitions: 2 })
   for (const partition of [0, 1]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
-  await using world = await opened.world.restart()
-  const client = await world.connect()
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect()
   const asked = [{ partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }]
   assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[0], []])
-  const file = world.disk.open('./data/t-0/00000000000000000000.log')
+  const file = fixture.disk.open('./data/t-0/00000000000000000000.log')
   file.write(Buffer.alloc(20), 0)
   file.close()
   const [damaged, large] = await fetchMany(client, asked)
@@ -306,12 +306,12 @@ test('a damaged log does not starve a later partition whose batch exceeds its li
 test('damaged logs do not starve a batch that exceeds its limit while a later partition has records', async () => {
   const opened = await open({ partitions: 4 })
   for (const partition of [0, 1, 2, 3]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
-  await using world = await opened.world.restart()
-  const client = await world.connect()
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect()
   const asked = [{ partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }, { partitionMaxBytes: 100 }, {}]
   assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[0], [], [], [0]])
   for (const partition of [0, 1]) {
-    const file = world.disk.open(`./data/t-${partition}/00000000000000000000.log`)
+    const file = fixture.disk.open(`./data/t-${partition}/00000000000000000000.log`)
     file.write(Buffer.alloc(20), 0)
     file.close()
   }
@@ -321,11 +321,11 @@ test('damaged logs do not starve a batch that exceeds its limit while a later pa
 test('a first batch above the limit of its partition counts against the limit of the fetch', async () => {
   const opened = await open({ partitions: 3 })
   for (const partition of [0, 1, 2]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
-  await using world = await opened.world.restart()
-  const client = await world.connect()
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect()
   const small = { partitionMaxBytes: 100 }
   assert.deepEqual((await fetchMany(client, [small, {}], { maxBytes: 1500 })).map(offsetsOf), [[0], []])
-  const file = world.disk.open('./data/t-0/00000000000000000000.log')
+  const file = fixture.disk.open('./data/t-0/00000000000000000000.log')
   file.write(Buffer.alloc(20), 0)
   file.close()
   assert.deepEqual((await fetchMany(client, [small, small, {}], { maxBytes: 1500 })).map(offsetsOf), [[], [0], []])
@@ -333,25 +333,25 @@ test('a first batch above the limit of its partition counts against the limit of
 
 /** All partitions but the last have their first batch only in the object store. */
 async function openTiered(partitions: number, settings: Settings = {}) {
-  const world = await StillWorld.start({ settings: { ...TIERED_BROKER, ...settings } })
-  const client = await world.connect()
+  const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...settings } })
+  const client = await fixture.connect()
   const configs = { 'remote.storage.enable': 'true', 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
-  await world.createTopic(client, 't', { partitions, configs })
-  const patient = await world.connect({ isPatient: true })
+  await fixture.createTopic(client, 't', { partitions, configs })
+  const patient = await fixture.connect({ isPatient: true })
   for (let partition = 0; partition < partitions; partition++) {
-    await world.time.until(fill(patient, partition < partitions - 1 ? [1, 1] : [1], { partition, valueBytes: 600 }))
+    await fixture.time.until(fill(patient, partition < partitions - 1 ? [1, 1] : [1], { partition, valueBytes: 600 }))
   }
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   const asked = Array(partitions).fill({ partitionMaxBytes: 100 })
-  const fetch = async () => (await world.time.until(fetchMany(patient, asked))).map(offsetsOf)
-  return { world, fetch, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fetch = async () => (await fixture.time.until(fetchMany(patient, asked))).map(offsetsOf)
+  return { fixture, fetch, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 test('a fetch of throttled tiered partitions reads each at most twice', async (t) => {
   const partitions = 12
   await using opened = await openTiered(partitions, { 'remote.log.manager.fetch.max.bytes.per.second': '1' })
   await opened.fetch()
-  const reads = [...opened.world.broker.partitions()].map((partition) => t.mock.method(partition.reads, 'read').mock)
+  const reads = [...opened.fixture.broker.partitions()].map((partition) => t.mock.method(partition.reads, 'read').mock)
   assert.deepEqual(await opened.fetch(), [...Array(partitions - 1).fill([]), [0]])
   assert.equal(Math.max(...reads.map((read) => read.callCount())), 2)
 })
@@ -359,7 +359,7 @@ test('a fetch of throttled tiered partitions reads each at most twice', async (t
 test('an unresponsive object store does not starve a local batch that exceeds its limit', async (t) => {
   await using opened = await openTiered(2)
   const store = deferred<void>()
-  const { objects } = opened.world
+  const { objects } = opened.fixture
   const get = objects.get.bind(objects)
   t.mock.method(objects, 'get', (...args: Parameters<typeof get>) => store.promise.then(() => get(...args)))
   try {

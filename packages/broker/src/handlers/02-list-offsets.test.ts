@@ -9,13 +9,13 @@ import type { Codec } from '@ottla/protocol/records'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { call } from '../testing/admin-fixture.ts'
 import {
+  BrokerFixture,
   batchOf,
   fetchRequest,
   NOW_MS,
   produceOne,
   produceRequest,
   type Settings,
-  StillWorld,
 } from '../testing/broker-fixture.ts'
 import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { type RawClient, requestBytes } from '../testing/raw-client.ts'
@@ -24,10 +24,10 @@ import { listOffsets } from './02-list-offsets.ts'
 const [LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, PENDING_UPLOAD] = [-1, -2, -3, -4, -5, -6]
 
 async function open(options: { configs?: Settings } = {}) {
-  const world = await StillWorld.start({ settings: { 'unstable.api.versions.enable': 'true' } })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2, configs: options.configs ?? {} })
-  return { world, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings: { 'unstable.api.versions.enable': 'true' } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2, configs: options.configs ?? {} })
+  return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 interface Options {
@@ -59,13 +59,13 @@ async function list(client: RawClient, timestamp: number, options: Options = {})
 
 test('the latest offset is not older than what an earlier Fetch or Produce of the connection has returned', async () => {
   await using opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: LATEST }] }]
   const latest = async () => (await client.receive(ListOffsets, 10))!.topics[0]!.partitions[0]!.offset
   client.send(Fetch, 12, fetchRequest({ maxWaitMs: 10_000 }))
   client.send(ListOffsets, 10, { replicaId: -1, topics })
-  await world.time.settle()
-  await produceOne(await world.connect(), batchOf())
+  await fixture.time.settle()
+  await produceOne(await fixture.connect(), batchOf())
   const { highWatermark } = (await client.receive(Fetch, 12))!.responses[0]!.partitions[0]!
   assert.deepEqual([highWatermark, await latest()], [1, 1])
   client.write(
@@ -146,22 +146,22 @@ test('a search by time works over many segments, also after a restart', async ()
     assert.deepEqual(await list(client, MAX_TIMESTAMP), [9, NOW_MS + 41, 0])
   }
   await check(opened.client)
-  await using world = await opened.world.restart()
-  await check(await world.connect())
+  await using fixture = await opened.fixture.restart()
+  await check(await fixture.connect())
 })
 
 test('consumers see committed offsets, replicas all of them, whatever the isolation level', async () => {
   await using opened = await open()
-  const { client, world } = opened
+  const { client, fixture } = opened
   await produceOne(client, batchOf())
-  world.disk.holdSyncs()
-  const producer = await world.connect()
+  fixture.disk.holdSyncs()
+  const producer = await fixture.connect()
   producer.send(
     Produce,
     12,
     produceRequest(batchOf({ records: [{ timestampMs: NOW_MS + 50 }] }), { timeoutMs: 60_000 }),
   )
-  await world.time.settle()
+  await fixture.time.settle()
   for (const isolationLevel of [0, 1]) {
     assert.deepEqual(await list(client, LATEST, { isolationLevel }), [1, -1, 0])
     assert.deepEqual(await list(client, NOW_MS + 50, { isolationLevel }), [-1, -1, -1], 'beyond the bound is nowhere')
@@ -169,8 +169,8 @@ test('consumers see committed offsets, replicas all of them, whatever the isolat
   }
   assert.deepEqual(await list(client, LATEST, { replicaId: 2 }), [2, -1, 0])
   assert.deepEqual(await list(client, NOW_MS + 50, { replicaId: -2 }), [1, NOW_MS + 50, 0])
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.deepEqual(await list(client, LATEST), [2, -1, 0])
 })
 
@@ -233,8 +233,8 @@ test('a client without access to a topic gets this error before any other', asyn
 
 test('a log that has failed is a storage error', async () => {
   await using opened = await open()
-  const { client, world } = opened
-  world.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
+  const { client, fixture } = opened
+  fixture.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
   await produceOne(client, batchOf())
   assert.equal(await list(client, NOW_MS), 'KAFKA_STORAGE_ERROR')
 })

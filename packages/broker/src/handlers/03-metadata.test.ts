@@ -4,16 +4,16 @@ import { deferred } from '@ottla/base'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DeletedTopics } from '@ottla/metadata'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { metadata } from './03-metadata.ts'
 
 const VERSIONS = Array.from({ length: 14 }, (_, version) => version)
 const names = (...all: string[]) => all.map((name) => ({ name }))
 
-const ask = (broker: OneBroker, version: number, request: object, denied: Denied = []) =>
+const ask = (broker: ControllerFixture, version: number, request: object, denied: Denied = []) =>
   call(metadata(partsOf(broker)), { version, request: { topics: [], ...request }, denied })
 
-const partsOf = (broker: OneBroker, logger = new MemoryLogger()) => ({
+const partsOf = (broker: ControllerFixture, logger = new MemoryLogger()) => ({
   ...broker,
   controllerAs: () => broker.client,
   clock: broker.timers,
@@ -22,8 +22,8 @@ const partsOf = (broker: OneBroker, logger = new MemoryLogger()) => ({
   deletedTopics: new DeletedTopics(),
 })
 
-async function withTopics(...topics: string[]): Promise<OneBroker> {
-  const broker = await oneBroker()
+async function withTopics(...topics: string[]): Promise<ControllerFixture> {
+  const broker = await controllerFixture()
   const commands = topics.map((name) => ({
     name,
     partitionCount: 2,
@@ -65,7 +65,7 @@ test('all topics are requested by an empty list in version 0, and by null later'
 })
 
 test('a missing topic is created and returned at once, if the client allows it', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   assert.deepEqual(errorsOf((await ask(broker, 4, { topics: names('a'), allowAutoTopicCreation: false })).topics), [
     'UNKNOWN_TOPIC_OR_PARTITION',
   ])
@@ -92,7 +92,7 @@ test('the first request for a deleted topic tells that it is gone, and starts it
 })
 
 test('a missing topic is told to be internal where its name says so', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const topics = names('__consumer_offsets', '__consumer_offset')
   const reply = await ask(broker, 12, { topics, allowAutoTopicCreation: false })
   assert.deepEqual(
@@ -122,7 +122,7 @@ test('a silent controller does not delay clients for long, and the topic exists 
 })
 
 test('a request for all topics creates none, and neither does a broker that forbids it', async () => {
-  await using broker = await oneBroker({ settings: { 'auto.create.topics.enable': 'false' } })
+  await using broker = await controllerFixture({ settings: { 'auto.create.topics.enable': 'false' } })
   assert.deepEqual(errorsOf((await ask(broker, 12, { topics: names('a') })).topics), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
@@ -137,7 +137,7 @@ test('a topic with an invalid or colliding name is not created', async () => {
 })
 
 test('the log tells why a topic cannot be created, once a minute however often clients ask', async () => {
-  await using broker = await oneBroker({ settings: { 'default.replication.factor': '3' } })
+  await using broker = await controllerFixture({ settings: { 'default.replication.factor': '3' } })
   const logger = new MemoryLogger()
   const handler = metadata(partsOf(broker, logger))
   const askFor = (...topics: string[]) => call(handler, { version: 12, request: { topics: names(...topics) } })
@@ -155,7 +155,7 @@ test('the log tells why a topic cannot be created, once a minute however often c
 })
 
 test('internal topics are created with settings of their own', async () => {
-  await using broker = await oneBroker({ settings: { 'offsets.topic.replication.factor': '1' } })
+  await using broker = await controllerFixture({ settings: { 'offsets.topic.replication.factor': '1' } })
   const { topics } = await ask(broker, 12, { topics: names('__consumer_offsets') })
   assert.deepEqual([topics[0]!.isInternal, topics[0]!.partitions.length], [true, 50])
   assert.equal(broker.image().topicsByName.get('__consumer_offsets')!.configs.get('cleanup.policy'), 'compact')
@@ -190,7 +190,7 @@ test('topics that the client may not describe are left out of all topics, and re
 })
 
 test('creation needs a permission', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const denied: Denied = [
     ['create', 'cluster', 'kafka-cluster'],
     ['create', 'topic', 'a'],
@@ -201,7 +201,7 @@ test('creation needs a permission', async () => {
 
 test("a leader without an address on the client's listener is told as such", async () => {
   const elsewhere = { ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, name: 'OTHER' }] }
-  await using broker = await oneBroker({ others: [elsewhere] })
+  await using broker = await controllerFixture({ others: [elsewhere] })
   const assignments = [{ index: 0, replicas: [2, 1] }]
   await broker.client.createTopics(
     [{ name: 'a', partitionCount: -1, replicationFactor: -1, assignments, configs: [] }],

@@ -6,7 +6,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import type { CommitCall } from '../coordinator/group/offset-requests.ts'
 import { imageWith, topicIdOf } from '../coordinator/group/testing/transcript.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { GroupBroker, groupsIn, NOBODY } from '../testing/group-broker.ts'
+import { GroupFixture, groupsIn, NOBODY } from '../testing/group-fixture.ts'
 import { offsetCommit } from './08-offset-commit.ts'
 
 const partition = (partitionIndex: number, committedMetadata: string | null = null) => ({
@@ -16,20 +16,20 @@ const partition = (partitionIndex: number, committedMetadata: string | null = nu
 })
 
 test('offsets are committed and told in every version', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   for (let version = 2; version <= 10; version++) {
-    assert.deepEqual(await harness.commit(version, { 0: version, 3: version + 1 }), ['0: NONE', '3: NONE'])
-    assert.deepEqual([await harness.fetched(0), await harness.fetched(3)], [version, version + 1])
+    assert.deepEqual(await fixture.commit(version, { 0: version, 3: version + 1 }), ['0: NONE', '3: NONE'])
+    assert.deepEqual([await fixture.fetched(0), await fixture.fetched(3)], [version, version + 1])
   }
 })
 
 test('partitions that are refused do not hold up the others', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const topics = [
     { name: 'missing', partitions: [partition(0)] },
     { name: 't', partitions: [partition(4), partition(1), partition(2, 'x'.repeat(4097)), partition(3, 'here')] },
   ]
-  const reply = await harness.client.ask(OffsetCommit, 8, {
+  const reply = await fixture.client.ask(OffsetCommit, 8, {
     groupId: '',
     memberId: '',
     generationIdOrMemberEpoch: -1,
@@ -43,14 +43,14 @@ test('partitions that are refused do not hold up the others', async () => {
     ['missing', '0 UNKNOWN_TOPIC_OR_PARTITION'],
     ['t', '4 UNKNOWN_TOPIC_OR_PARTITION', '1 NONE', '2 OFFSET_METADATA_TOO_LARGE', '3 NONE'],
   ])
-  assert.deepEqual([await harness.fetched(1, ''), await harness.fetched(2, '')], [5, -1])
+  assert.deepEqual([await fixture.fetched(1, ''), await fixture.fetched(2, '')], [5, -1])
 })
 
 test('an error of the group applies to all partitions that exist', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const topics = [{ name: 't', partitions: [partition(0), partition(9), partition(1)] }]
   const request = { groupId: 'none', memberId: 'm', generationIdOrMemberEpoch: 3, topics }
-  const { topics: replies } = await harness.client.ask(OffsetCommit, 9, request)
+  const { topics: replies } = await fixture.client.ask(OffsetCommit, 9, request)
   assert.deepEqual(
     replies[0]!.partitions.map(({ errorCode }) => errorName(errorCode)),
     ['GROUP_ID_NOT_FOUND', 'UNKNOWN_TOPIC_OR_PARTITION', 'GROUP_ID_NOT_FOUND'],

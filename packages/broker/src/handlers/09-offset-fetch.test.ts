@@ -4,17 +4,17 @@ import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { imageWith, topicIdOf } from '../coordinator/group/testing/transcript.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { GroupBroker, groupsIn } from '../testing/group-broker.ts'
+import { GroupFixture, groupsIn } from '../testing/group-fixture.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 
 test('offsets come with epoch and metadata, and partitions without one as -1, in every version', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.commit(6, { 1: 7 })
+  await using fixture = await GroupFixture.open()
+  await fixture.commit(6, { 1: 7 })
   for (let version = 1; version <= 10; version++) {
-    const name = version >= 10 ? { topicId: harness.topicId } : { name: 't' }
+    const name = version >= 10 ? { topicId: fixture.topicId } : { name: 't' }
     const topics = [{ ...name, partitionIndexes: [0, 1] }]
     const request = version >= 8 ? { groups: [{ groupId: 'g', topics }] } : { groupId: 'g', topics: topics as never }
-    const reply = await harness.client.ask(OffsetFetch, version, request)
+    const reply = await fixture.client.ask(OffsetFetch, version, request)
     const topic = (version >= 8 ? reply.groups[0]! : reply).topics[0]!
     const epoch = version >= 5 ? 0 : -1
     const none = { partitionIndex: 0, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode: 0 }
@@ -26,27 +26,27 @@ test('offsets come with epoch and metadata, and partitions without one as -1, in
 })
 
 test('a request without topics returns all topics, from version 2 on', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.commit(6, { 1: 7, 2: 8 })
+  await using fixture = await GroupFixture.open()
+  await fixture.commit(6, { 1: 7, 2: 8 })
   for (let version = 2; version <= 10; version++) {
     const request = version >= 8 ? { groups: [{ groupId: 'g', topics: null }] } : { groupId: 'g', topics: null }
-    const reply = await harness.client.ask(OffsetFetch, version, request)
+    const reply = await fixture.client.ask(OffsetFetch, version, request)
     const topics = version >= 8 ? reply.groups[0]!.topics : reply.topics
     assert.deepEqual(
       topics.map(({ partitions }) => partitions.map(({ committedOffset }) => committedOffset)),
       [[7, 8]],
     )
-    if (version >= 10) assert.equal(reply.groups[0]!.topics[0]!.topicId, harness.topicId)
+    if (version >= 10) assert.equal(reply.groups[0]!.topics[0]!.topicId, fixture.topicId)
     else assert.equal(topics[0]!.name, 't')
   }
 })
 
 test('each group of a request has its own answer, and a member is known by its id and epoch', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.commit(6, { 1: 7 }, { group: 'a' })
+  await using fixture = await GroupFixture.open()
+  await fixture.commit(6, { 1: 7 }, { group: 'a' })
   const topics = [{ name: 't', partitionIndexes: [1] }]
   const groups = ['a', 'none', 'a'].map((groupId) => ({ groupId, topics }))
-  const reply = await harness.client.ask(OffsetFetch, 9, { groups, requireStable: true })
+  const reply = await fixture.client.ask(OffsetFetch, 9, { groups, requireStable: true })
   assert.deepEqual(
     reply.groups.map(({ groupId, topics: [topic] }) => [groupId, topic!.partitions[0]!.committedOffset]),
     [

@@ -4,9 +4,9 @@ import { emptyImage } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { Broker } from '../broker.ts'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
-import { memoryBroker } from '../testing/memory-broker.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import { RawClient } from '../testing/raw-client.ts'
 import { findCoordinator } from './10-find-coordinator.ts'
 
@@ -24,7 +24,7 @@ async function find(version: number, keyType: number, keys: readonly string[], d
 }
 
 test('the coordinator of a group is the leader of its partition, in every version', async () => {
-  await using broker = await memoryBroker()
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
   using client = await RawClient.connect(broker.port)
   for (let version = 0; version <= 6; version++) {
     const key = `group ${version}`
@@ -61,8 +61,8 @@ test('without the internal topic every answer is COORDINATOR_NOT_AVAILABLE', asy
 })
 
 test('the topic of the transaction coordinators is created on first use', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   for (let version = 1; version <= 6; version++) {
     const keys = version < 4 ? { key: 'x' } : { coordinatorKeys: ['x'] }
     const reply = await client.ask(FindCoordinator, version, { keyType: 1, ...keys })
@@ -72,11 +72,11 @@ test('the topic of the transaction coordinators is created on first use', async 
 })
 
 test('a coordinator that is not available yet is not logged', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   await client.ask(FindCoordinator, 6, { keyType: 2, coordinatorKeys: [SHARE_KEY] })
   assert.deepEqual(
-    world.logger.lines.filter(({ message }) => message.includes('FindCoordinator')),
+    fixture.logger.lines.filter(({ message }) => message.includes('FindCoordinator')),
     [],
   )
 })

@@ -8,8 +8,8 @@ import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { GroupBroker, NOBODY, SUBSCRIPTION } from '../testing/group-broker.ts'
-import { RawClient } from '../testing/raw-client.ts'
+import { GroupFixture, NOBODY, SUBSCRIPTION } from '../testing/group-fixture.ts'
+import type { RawClient } from '../testing/raw-client.ts'
 import { joinGroup } from './11-join-group.ts'
 import { heartbeat } from './12-heartbeat.ts'
 import { leaveGroup } from './13-leave-group.ts'
@@ -19,8 +19,8 @@ const JOIN = { groupId: 'g', sessionTimeoutMs: 30_000, memberId: '', protocolTyp
 const PROTOCOLS = [{ name: 'range', metadata: SUBSCRIPTION }]
 
 test('a member joins, syncs, is alive and leaves in every version', async () => {
-  await using harness = await GroupBroker.open()
-  const { client } = harness
+  await using fixture = await GroupFixture.open()
+  const { client } = fixture
   for (let version = 0; version <= 9; version++) {
     const groupId = `g${version}`
     const request = { ...JOIN, groupId, protocols: PROTOCOLS, ...(version >= 1 ? { rebalanceTimeoutMs: 30_000 } : {}) }
@@ -50,10 +50,10 @@ test('a member joins, syncs, is alive and leaves in every version', async () => 
 })
 
 test('a waiting join delays only later requests of its own connection', async () => {
-  await using harness = await GroupBroker.open()
-  const { client, broker } = harness
-  const { memberId, generationId } = await harness.member()
-  using other = await RawClient.connect(broker.port)
+  await using fixture = await GroupFixture.open()
+  const { client, base } = fixture
+  const { memberId, generationId } = await fixture.member()
+  using other = await base.connect()
   const request = { ...JOIN, rebalanceTimeoutMs: 30_000, protocols: PROTOCOLS }
   const given = await other.ask(JoinGroup, 5, request)
   other.send(JoinGroup, 5, { ...request, memberId: given.memberId }, 1)
@@ -72,8 +72,8 @@ test('a waiting join delays only later requests of its own connection', async ()
 })
 
 test('a request that fails as a whole is answered in the form of its API', async () => {
-  await using harness = await GroupBroker.open()
-  const { client } = harness
+  await using fixture = await GroupFixture.open()
+  const { client } = fixture
   const request = { ...JOIN, groupId: '', memberId: 'm', rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
   const joined = await client.ask(JoinGroup, 5, request)
   assert.deepEqual([errorName(joined.errorCode), joined.memberId], ['INVALID_GROUP_ID', 'm'])
@@ -90,10 +90,10 @@ test('a request that fails as a whole is answered in the form of its API', async
 })
 
 test('a session timeout outside of the limits is refused', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const errorWith = async (sessionTimeoutMs: number) => {
     const request = { ...JOIN, sessionTimeoutMs, rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
-    return errorName((await harness.client.ask(JoinGroup, 9, request)).errorCode)
+    return errorName((await fixture.client.ask(JoinGroup, 9, request)).errorCode)
   }
   assert.deepEqual([await errorWith(5999), await errorWith(6000)], ['INVALID_SESSION_TIMEOUT', 'MEMBER_ID_REQUIRED'])
   const most = [await errorWith(1_800_001), await errorWith(1_800_000)]
@@ -101,10 +101,10 @@ test('a session timeout outside of the limits is refused', async () => {
 })
 
 test('from version 5 on a SyncGroup without protocol type or name is refused, whatever the group', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const errorIn = async (version: number, parts: object) => {
     const request = { groupId: 'g', memberId: 'm', generationId: 1, assignments: [], ...parts }
-    return errorName((await harness.client.ask(SyncGroup, version, request)).errorCode)
+    return errorName((await fixture.client.ask(SyncGroup, version, request)).errorCode)
   }
   const named = { protocolType: 'consumer', protocolName: 'range' }
   assert.equal(await errorIn(5, { ...named, protocolName: null }), 'INCONSISTENT_GROUP_PROTOCOL')
@@ -114,13 +114,13 @@ test('from version 5 on a SyncGroup without protocol type or name is refused, wh
 })
 
 test('a stopping broker answers waiting joins', async () => {
-  const harness = await GroupBroker.open({ 'group.initial.rebalance.delay.ms': '60000' })
-  const { client } = harness
+  const fixture = await GroupFixture.open({ 'group.initial.rebalance.delay.ms': '60000' })
+  const { client } = fixture
   client.send(JoinGroup, 3, { ...JOIN, rebalanceTimeoutMs: 300_000, protocols: PROTOCOLS })
-  using other = await RawClient.connect(harness.broker.port)
+  using other = await fixture.base.connect()
   // Requests of two connections are read in any order; this one comes after the join was.
   for (let waits = false; !waits; ) waits = (await phaseOf(other)) === 'PreparingRebalance'
-  const stopped = harness.broker[Symbol.asyncDispose]()
+  const stopped = fixture.base[Symbol.asyncDispose]()
   const reply = await client.receive(JoinGroup, 3)
   assert.equal(reply && errorName(reply.errorCode), 'NOT_COORDINATOR')
   await stopped

@@ -5,7 +5,7 @@ import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { GroupBroker, NOBODY, SUBSCRIPTION } from '../testing/group-broker.ts'
+import { GroupFixture, NOBODY, SUBSCRIPTION } from '../testing/group-fixture.ts'
 import { describeGroups } from './15-describe-groups.ts'
 import { listGroups } from './16-list-groups.ts'
 import { deleteGroups } from './42-delete-groups.ts'
@@ -13,11 +13,11 @@ import { deleteGroups } from './42-delete-groups.ts'
 const OPERATIONS_OF_A_GROUP = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
 
 test('a group is described with its members in every version, and one that is not there as dead', async () => {
-  await using harness = await GroupBroker.open()
-  const { memberId } = await harness.member()
+  await using fixture = await GroupFixture.open()
+  const { memberId } = await fixture.member()
   for (let version = 0; version <= 6; version++) {
     const asked = version >= 3 ? { includeAuthorizedOperations: true } : {}
-    const { groups } = await harness.client.ask(DescribeGroups, version, { groups: ['g', 'none'], ...asked })
+    const { groups } = await fixture.client.ask(DescribeGroups, version, { groups: ['g', 'none'], ...asked })
     const [group, none] = groups
     assert.deepEqual(
       [group!.errorCode, group!.groupState, group!.protocolType, group!.protocolData],
@@ -34,11 +34,11 @@ test('a group is described with its members in every version, and one that is no
 })
 
 test('groups are listed in every version, by state from 4 and by type from 5 on', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.member()
-  await harness.commit(8, { 0: 1 }, { group: 'simple' })
+  await using fixture = await GroupFixture.open()
+  await fixture.member()
+  await fixture.commit(8, { 0: 1 }, { group: 'simple' })
   const list = async (version: number, filters: object = {}) => {
-    const { groups } = await harness.client.ask(ListGroups, version, filters)
+    const { groups } = await fixture.client.ask(ListGroups, version, filters)
     return groups.map(({ groupId }) => groupId).sort()
   }
   for (let version = 0; version <= 5; version++) assert.deepEqual(await list(version), ['g', 'simple'])
@@ -47,17 +47,17 @@ test('groups are listed in every version, by state from 4 and by type from 5 on'
 })
 
 test('empty groups are deleted in every version, with their offsets; others are not', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.member('busy')
+  await using fixture = await GroupFixture.open()
+  await fixture.member('busy')
   for (let version = 0; version <= 2; version++) {
-    await harness.commit(8, { 0: 1 })
+    await fixture.commit(8, { 0: 1 })
     const groupsNames = ['g', 'busy', 'none', '', 'g']
-    const { results } = await harness.client.ask(DeleteGroups, version, { groupsNames })
+    const { results } = await fixture.client.ask(DeleteGroups, version, { groupsNames })
     assert.deepEqual(
       results.map(({ groupId, errorCode }) => `${groupId} ${errorName(errorCode)}`),
       ['g NONE', 'busy NON_EMPTY_GROUP', 'none GROUP_ID_NOT_FOUND', ' GROUP_ID_NOT_FOUND'],
     )
-    assert.equal(await harness.fetched(0), -1)
+    assert.equal(await fixture.fetched(0), -1)
   }
 })
 

@@ -5,13 +5,13 @@ import { errorName } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
-import { type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, type Settings } from '../testing/broker-fixture.ts'
 
 const HELLO = { clientSoftwareName: 'test', clientSoftwareVersion: '1.0' }
 
 async function open(settings: Settings = {}) {
-  const world = await StillWorld.start({ settings })
-  return { world, client: await world.connect(), [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings })
+  return { fixture, client: await fixture.connect(), [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 test('every version lists the same APIs, and Produce from version 0 on for old librdkafka', async () => {

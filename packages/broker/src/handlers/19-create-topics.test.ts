@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { createTopics } from './19-create-topics.ts'
 
 const topic = (name: string, options: object = {}) => ({
@@ -15,7 +15,7 @@ const topic = (name: string, options: object = {}) => ({
 })
 
 function ask(
-  broker: OneBroker,
+  broker: ControllerFixture,
   version: number,
   topics: ReturnType<typeof topic>[],
   options: { validateOnly?: boolean; denied?: Denied } = {},
@@ -27,7 +27,7 @@ function ask(
 
 for (const version of [2, 3, 4, 5, 6, 7]) {
   test(`version ${version} creates a topic and tells what it is`, async () => {
-    await using broker = await oneBroker()
+    await using broker = await controllerFixture()
     const { topics } = await ask(broker, version, [topic('a', { configs: [{ name: 'retention.ms', value: '7' }] })])
     assert.deepEqual([errorsOf(topics), topics[0]!.errorMessage], [['NONE'], null])
     const image = broker.image().topicsByName.get('a')!
@@ -48,7 +48,7 @@ for (const version of [2, 3, 4, 5, 6, 7]) {
 }
 
 test('each topic has its own error, a repeated one is refused once', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   await ask(broker, 7, [topic('there')])
   const { topics } = await ask(broker, 7, [
     topic('a'),
@@ -73,13 +73,13 @@ test('each topic has its own error, a repeated one is refused once', async () =>
 })
 
 test('settings are hidden from a client that may not describe them', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const { topics } = await ask(broker, 7, [topic('a')], { denied: [['describeConfigs', 'topic', 'a']] })
   assert.deepEqual([topics[0]!.topicConfigErrorCode, topics[0]!.numPartitions, topics[0]!.configs], [29, -1, []])
 })
 
 test('creation needs a permission on the cluster or on the topic', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const denied: Denied = [
     ['create', 'cluster', 'kafka-cluster'],
     ['create', 'topic', 'a'],
@@ -91,7 +91,7 @@ test('creation needs a permission on the cluster or on the topic', async () => {
 })
 
 test('only who may alter the settings of the cluster makes a mirror of a topic of another cluster', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const denied: Denied = [['alterConfigs', 'cluster', 'kafka-cluster']]
   const configs = [
     { name: 'mirror.link', value: 'old' },
@@ -105,14 +105,14 @@ test('only who may alter the settings of the cluster makes a mirror of a topic o
 })
 
 test('only who may alter the settings of the cluster attaches objects to a new topic', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const asked = [topic('salaries', { configs: [{ name: 'attach.objects', value: 'BBBBBBBBBBBBBBBBBBBBBA:1' }] })]
   const { topics } = await ask(broker, 7, asked, { denied: [['alterConfigs', 'cluster', 'kafka-cluster']] })
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED'])
 })
 
 test('validation answers as creation would, and creates nothing', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const { topics } = await ask(broker, 7, [topic('a')], { validateOnly: true })
   assert.deepEqual([errorsOf(topics), topics[0]!.numPartitions, broker.image().topicsByName.size], [['NONE'], 2, 0])
 })

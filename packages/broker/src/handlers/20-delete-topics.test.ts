@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { emptyImage, type MetadataImage, ZERO_UUID } from '@ottla/metadata'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { deleteTopics } from './20-delete-topics.ts'
 
-async function withTopics(names: string[], settings: { [key: string]: string } = {}): Promise<OneBroker> {
-  const broker = await oneBroker({ settings })
+async function withTopics(names: string[], settings: { [key: string]: string } = {}): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ settings })
   const commands = names.map((name) => ({
     name,
     partitionCount: 1,
@@ -18,7 +18,9 @@ async function withTopics(names: string[], settings: { [key: string]: string } =
   return broker
 }
 
-type Asked = Pick<OneBroker, 'client' | 'config' | 'image'> & { readonly newestImage?: () => Promise<MetadataImage> }
+type Asked = Pick<ControllerFixture, 'client' | 'config' | 'image'> & {
+  readonly newestImage?: () => Promise<MetadataImage>
+}
 
 function ask(broker: Asked, version: number, request: object, denied: Denied = []) {
   const { client, config, image, newestImage = async () => image() } = broker

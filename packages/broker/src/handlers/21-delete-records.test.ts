@@ -7,16 +7,23 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
-import { batchOf, fetchOne, produceOne, produceRequest, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import {
+  BrokerFixture,
+  batchOf,
+  fetchOne,
+  produceOne,
+  produceRequest,
+  type Settings,
+} from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { deletedEverywhere } from './21-delete-records.ts'
 
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {
-  const world = await StillWorld.start({ settings: options.settings ?? {} })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2, configs: options.configs ?? {} })
+  const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2, configs: options.configs ?? {} })
   await produceOne(client, batchOf({ records: Array(10).fill({}) }))
-  return { world, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 /** The new start, or the error's name. */
@@ -65,28 +72,28 @@ test('-1 means the high watermark; beyond it, and below -1, is out of range', as
 
 test('uncommitted records cannot be deleted', async () => {
   await using opened = await open()
-  const { client, world } = opened
-  world.disk.holdSyncs()
-  const producer = await world.connect()
+  const { client, fixture } = opened
+  fixture.disk.holdSyncs()
+  const producer = await fixture.connect()
   producer.send(Produce, 12, produceRequest(batchOf(), { timeoutMs: 60_000 }))
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(await remove(client, 11), 'OFFSET_OUT_OF_RANGE')
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.equal(await remove(client, 11), 11)
 })
 
 test('unknown partitions, internal topics and compacted topics are refused', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
-  const { client, world } = opened
+  const { client, fixture } = opened
   assert.equal(await remove(client, 0, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(await remove(client, 0, { partition: 2 }), 'UNKNOWN_TOPIC_OR_PARTITION')
   await client.ask(Metadata, 12, { topics: [{ name: '__consumer_offsets' }] })
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(await remove(client, 0, { topic: '__consumer_offsets' }), 'INVALID_TOPIC_EXCEPTION', 'before its policy')
-  await world.createTopic(client, 'compacted', { configs: { 'cleanup.policy': 'compact' } })
+  await fixture.createTopic(client, 'compacted', { configs: { 'cleanup.policy': 'compact' } })
   assert.equal(await remove(client, 99, { topic: 'compacted' }), 'POLICY_VIOLATION', 'before the offset')
-  await world.createTopic(client, 'both', { configs: { 'cleanup.policy': 'compact,delete' } })
+  await fixture.createTopic(client, 'both', { configs: { 'cleanup.policy': 'compact,delete' } })
   assert.equal(await remove(client, -1, { topic: 'both' }), 0)
 })
 
@@ -114,8 +121,8 @@ test('partitions that fail do not hold up the others', async () => {
 test('the log start is the same after a restart', async () => {
   const opened = await open()
   assert.equal(await remove(opened.client, 7), 7)
-  await using world = await opened.world.restart()
-  const client = await world.connect()
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect()
   assert.equal(errorName((await fetchOne(client, { offset: 6 })).errorCode), 'OFFSET_OUT_OF_RANGE')
   assert.equal((await fetchOne(client, { offset: 7 })).logStartOffset, 7)
   const partitions = [{ partitionIndex: 0, timestamp: -2 }]
@@ -125,13 +132,13 @@ test('the log start is the same after a restart', async () => {
 
 test('segments completely below the log start are removed from the disk', async () => {
   await using opened = await open({ configs: { 'segment.bytes': '1048576' } })
-  const { client, world } = opened
+  const { client, fixture } = opened
   for (let i = 0; i < 4; i++) await produceOne(client, batchOf({ records: [{ value: 'v'.repeat(700_000) }] }))
-  const logs = () => world.disk.list('./data/t-0').filter(({ name }) => name.endsWith('.log')).length
+  const logs = () => fixture.disk.list('./data/t-0').filter(({ name }) => name.endsWith('.log')).length
   const before = logs()
   assert.ok(before >= 4)
   assert.equal(await remove(client, -1), 14)
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   assert.equal(logs(), 1)
 })
 

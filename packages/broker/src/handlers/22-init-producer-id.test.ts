@@ -5,16 +5,15 @@ import { errorName, ProtocolError } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type Settings, StillWorld } from '../testing/broker-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { BrokerFixture, brokerConfig, type Settings } from '../testing/broker-fixture.ts'
 import { initProducerId } from './22-init-producer-id.ts'
 
 const PLAIN = { transactionalId: null, transactionTimeoutMs: 1000 }
 
 test('each asker gets an id of its own with epoch 0, over blocks and restarts, in every version', async () => {
-  const world = await StillWorld.start()
+  const fixture = await BrokerFixture.start()
   const seen = new Set<number>()
-  const ask = async (from: StillWorld, count: number) => {
+  const ask = async (from: BrokerFixture, count: number) => {
     const client = await from.connect()
     for (let i = 0; i < count; i++) {
       const { errorCode, producerId, producerEpoch } = await client.ask(InitProducerId, i % 6, PLAIN)
@@ -22,8 +21,8 @@ test('each asker gets an id of its own with epoch 0, over blocks and restarts, i
       seen.add(producerId)
     }
   }
-  await ask(world, 1002)
-  await using second = await world.restart()
+  await ask(fixture, 1002)
+  await using second = await fixture.restart()
   await ask(second, 10)
   assert.equal(seen.size, 1012)
 })

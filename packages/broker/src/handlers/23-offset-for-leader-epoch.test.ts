@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceOne } from '../testing/broker-fixture.ts'
 import { offsetForLeaderEpoch } from './23-offset-for-leader-epoch.ts'
 
 async function open() {
-  const world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   await produceOne(client, batchOf({ records: [{}, {}, {}] }))
   const ask = async (
     leaderEpoch: number,
@@ -21,7 +21,7 @@ async function open() {
     const told = reply.topics[0]!.partitions[0]!
     return [errorName(told.errorCode), told.leaderEpoch, told.endOffset]
   }
-  return { world, ask, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { fixture, ask, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 test('the current epoch ends at the end of the log, in every version', async () => {

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AlteredResourceType } from '../cluster/commands/controller-client.ts'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { describeConfigs } from './32-describe-configs.ts'
 
-async function withTopic(settings: { [key: string]: string } = {}): Promise<OneBroker> {
-  const broker = await oneBroker({ settings })
+async function withTopic(settings: { [key: string]: string } = {}): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ settings })
   const configs = [{ name: 'cleanup.policy', value: 'delete' }]
   await broker.client.createTopics([{ name: 'a', partitionCount: 1, replicationFactor: 1, assignments: [], configs }], {
     validateOnly: false,
@@ -21,7 +21,7 @@ const resource = (resourceType: number, resourceName: string, ...configurationKe
 })
 
 function ask(
-  broker: OneBroker,
+  broker: ControllerFixture,
   resources: ReturnType<typeof resource>[],
   options: { version?: number; denied?: Denied; request?: object } = {},
 ) {
@@ -30,7 +30,7 @@ function ask(
 }
 
 async function set(
-  broker: OneBroker,
+  broker: ControllerFixture,
   type: AlteredResourceType,
   name: string,
   [key, value]: [string, string],
@@ -247,7 +247,9 @@ test('documentation is returned if requested', async () => {
 })
 
 test('an address with a password is secret', async () => {
-  await using broker = await oneBroker({ settings: { 'console.schema.registry.url': 'http://u:secret@registry:8081' } })
+  await using broker = await controllerFixture({
+    settings: { 'console.schema.registry.url': 'http://u:secret@registry:8081' },
+  })
   const asked = resource(4, String(broker.brokerId), 'console.schema.registry.url')
   const { results } = await ask(broker, [asked], { request: { includeSynonyms: true } })
   const [found] = results[0]!.configs

@@ -5,13 +5,13 @@ import { errorName } from '@ottla/protocol'
 import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import { alterReplicaLogDirs } from './34-alter-replica-log-dirs.ts'
 
 test('a replica may be wished where it is, and nowhere else', async () => {
-  await using world = await StillWorld.start({ settings: { 'log.dirs': 'one,two' } })
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  await using fixture = await BrokerFixture.start({ settings: { 'log.dirs': 'one,two' } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   const { results } = await client.ask(DescribeLogDirs, 4, { topics: null })
   const [own, other] = results.toSorted((a, b) => b.topics.length - a.topics.length).map(({ logDir }) => logDir)
   const wish = async (path: string, name = 't', index = 0) => {

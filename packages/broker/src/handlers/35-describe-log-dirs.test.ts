@@ -4,15 +4,15 @@ import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceOne } from '../testing/broker-fixture.ts'
 import { describeLogDirs } from './35-describe-log-dirs.ts'
 
 async function open(settings: { [name: string]: string } = {}) {
-  const world = await StillWorld.start({ settings })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2 })
-  await world.createTopic(client, 'u')
-  return { world, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2 })
+  await fixture.createTopic(client, 'u')
+  return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 type Topics = { topic: string; partitions: number[] }[] | null

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { createPartitions } from './37-create-partitions.ts'
 
 interface Growth {
@@ -10,15 +10,15 @@ interface Growth {
   readonly assignments: { brokerIds: number[] }[] | null
 }
 
-async function withTopic(): Promise<OneBroker> {
-  const broker = await oneBroker()
+async function withTopic(): Promise<ControllerFixture> {
+  const broker = await controllerFixture()
   const command = { name: 'a', partitionCount: 1, replicationFactor: 1, assignments: [], configs: [] }
   await broker.client.createTopics([command], { validateOnly: false })
   return broker
 }
 
 function ask(
-  broker: OneBroker,
+  broker: ControllerFixture,
   version: number,
   topics: Growth[],
   options: { validateOnly?: boolean; denied?: Denied } = {},
@@ -28,7 +28,7 @@ function ask(
   return call(handler, { version, request: { topics, timeoutMs: 1000, validateOnly }, denied })
 }
 
-const grown = (broker: OneBroker) => broker.image().topicsByName.get('a')!.partitions.length
+const grown = (broker: ControllerFixture) => broker.image().topicsByName.get('a')!.partitions.length
 
 for (const version of [0, 1, 2, 3]) {
   test(`version ${version} grows a topic before it answers`, async () => {

@@ -4,7 +4,7 @@ import { emptyImage, encodePartitions, partitionsKey } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { electLeaders } from './43-elect-leaders.ts'
 
 type Partitions = readonly { readonly topic: string; readonly partitions: number[] }[] | null
@@ -12,8 +12,8 @@ type Partitions = readonly { readonly topic: string; readonly partitions: number
 const NOW = { validateOnly: false }
 
 /** Topic `a` has two partitions that prefer broker 1; the first is led by broker 2. */
-async function moved(settings: { [key: string]: string } = {}): Promise<OneBroker> {
-  const broker = await oneBroker({ others: [plaintext(2)], settings })
+async function moved(settings: { [key: string]: string } = {}): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ others: [plaintext(2)], settings })
   const replicas = { replicas: [1, 2] }
   const assignments = [0, 1].map((index) => ({ index, ...replicas }))
   await broker.client.createTopics(
@@ -31,7 +31,7 @@ async function moved(settings: { [key: string]: string } = {}): Promise<OneBroke
 }
 
 async function ask(
-  broker: OneBroker,
+  broker: ControllerFixture,
   topicPartitions: Partitions,
   { version = 2, electionType = 0, denied = [] }: { version?: number; electionType?: number; denied?: Denied } = {},
 ) {
@@ -48,7 +48,7 @@ async function ask(
   return [errorName(reply.errorCode), ...results]
 }
 
-const leaders = (broker: OneBroker) =>
+const leaders = (broker: ControllerFixture) =>
   broker
     .image()
     .topicsByName.get('a')!

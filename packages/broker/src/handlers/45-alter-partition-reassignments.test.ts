@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { alterPartitionReassignments } from './45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from './46-list-partition-reassignments.ts'
 
 /** Topics `a` of two partitions and `b` of one, all on broker 1; 2 and 3 are registered. */
-async function cluster(): Promise<OneBroker> {
-  const broker = await oneBroker({ others: [plaintext(2), plaintext(3)] })
+async function cluster(): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const rest = { partitionCount: -1, replicationFactor: -1, configs: [] }
   const on1 = (index: number) => ({ index, replicas: [1] })
   const commands = [
@@ -22,7 +22,7 @@ async function cluster(): Promise<OneBroker> {
 type Wanted = readonly [topic: string, ...rows: (readonly [index: number, replicas: number[] | null])[]]
 
 async function alter(
-  broker: OneBroker,
+  broker: ControllerFixture,
   wanted: readonly Wanted[],
   options: { version?: number; denied?: Denied; factor?: boolean } = {},
 ) {
@@ -39,7 +39,11 @@ async function alter(
   return [errorName(reply.errorCode), ...rows]
 }
 
-async function list(broker: OneBroker, topics: { name: string; partitionIndexes: number[] }[] | null, denied?: Denied) {
+async function list(
+  broker: ControllerFixture,
+  topics: { name: string; partitionIndexes: number[] }[] | null,
+  denied?: Denied,
+) {
   const handler = listPartitionReassignments({ controllerAs: () => broker.client })
   const options = { version: 0, request: { topics }, ...(denied && { denied }) }
   const reply = await call(handler, options)

@@ -4,7 +4,7 @@ import { errorName } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import { imageWith } from '../coordinator/group/testing/transcript.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { GroupBroker, groupsIn } from '../testing/group-broker.ts'
+import { GroupFixture, groupsIn } from '../testing/group-fixture.ts'
 import { offsetDelete } from './47-offset-delete.ts'
 
 const topic = (name: string, ...indexes: number[]) => ({
@@ -13,37 +13,37 @@ const topic = (name: string, ...indexes: number[]) => ({
 })
 
 test('offsets are deleted; a missing topic or partition does not hold up the others', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.commit(8, { 0: 1, 1: 2 })
+  await using fixture = await GroupFixture.open()
+  await fixture.commit(8, { 0: 1, 1: 2 })
   const request = { groupId: 'g', topics: [topic('missing', 0), topic('t', 0, 9, 2)] }
-  const { errorCode, topics } = await harness.client.ask(OffsetDelete, 0, request)
+  const { errorCode, topics } = await fixture.client.ask(OffsetDelete, 0, request)
   const errors = topics.map(({ partitions }) => partitions.map((partition) => errorName(partition.errorCode)))
   const missing = 'UNKNOWN_TOPIC_OR_PARTITION'
   assert.deepEqual([errorCode, errors], [0, [[missing], ['NONE', missing, 'NONE']]])
-  assert.deepEqual([await harness.fetched(0), await harness.fetched(1)], [-1, 2])
+  assert.deepEqual([await fixture.fetched(0), await fixture.fetched(1)], [-1, 2])
 })
 
 test('with an error of the group the reply has no partitions', async () => {
-  await using harness = await GroupBroker.open()
-  await harness.member('workers', 'connect')
+  await using fixture = await GroupFixture.open()
+  await fixture.member('workers', 'connect')
   const ask = async (groupId: string) => {
-    const { errorCode, topics } = await harness.client.ask(OffsetDelete, 0, { groupId, topics: [topic('t', 0)] })
+    const { errorCode, topics } = await fixture.client.ask(OffsetDelete, 0, { groupId, topics: [topic('t', 0)] })
     return [errorName(errorCode), topics.length]
   }
   assert.deepEqual(await ask('none'), ['GROUP_ID_NOT_FOUND', 0])
   assert.deepEqual(await ask('workers'), ['NON_EMPTY_GROUP', 0])
   assert.deepEqual(await ask(''), ['INVALID_GROUP_ID', 0])
-  const none = await harness.client.ask(OffsetDelete, 0, { groupId: 'none', topics: [topic('missing', 0)] })
+  const none = await fixture.client.ask(OffsetDelete, 0, { groupId: 'none', topics: [topic('missing', 0)] })
   assert.deepEqual([errorName(none.errorCode), none.topics], ['GROUP_ID_NOT_FOUND', []])
 })
 
 test('a topic to which a member subscribes keeps its offsets', async () => {
-  await using harness = await GroupBroker.open()
-  const member = await harness.member()
-  await harness.commit(8, { 0: 1 }, member)
-  const { topics } = await harness.client.ask(OffsetDelete, 0, { groupId: 'g', topics: [topic('t', 0)] })
+  await using fixture = await GroupFixture.open()
+  const member = await fixture.member()
+  await fixture.commit(8, { 0: 1 }, member)
+  const { topics } = await fixture.client.ask(OffsetDelete, 0, { groupId: 'g', topics: [topic('t', 0)] })
   assert.equal(errorName(topics[0]!.partitions[0]!.errorCode), 'GROUP_SUBSCRIBED_TO_TOPIC')
-  assert.equal(await harness.fetched(0), 1)
+  assert.equal(await fixture.fetched(0), 1)
 })
 
 test('groups and topics that the client may not use are not asked about', async () => {

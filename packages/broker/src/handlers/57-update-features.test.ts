@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { encodeFeatures, FEATURES_KEY } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { updateFeatures } from './57-update-features.ts'
 
 const [UNKNOWN, UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE] = [0, 1, 2, 3]
@@ -12,7 +12,7 @@ const ELR = 'eligible.leader.replicas.version'
 type Level = readonly [feature: string, level: number, upgradeType?: number]
 
 async function ask(
-  broker: OneBroker,
+  broker: ControllerFixture,
   levels: readonly Level[],
   options: { version?: number; validateOnly?: boolean; denied?: Denied } = {},
 ) {
@@ -31,8 +31,8 @@ async function errorOf(...asked: Parameters<typeof ask>): Promise<string> {
 }
 
 /** A broker of a cluster that was formatted with these levels. */
-async function formatted(levels: { readonly [name: string]: number }): Promise<OneBroker> {
-  const broker = await oneBroker()
+async function formatted(levels: { readonly [name: string]: number }): Promise<ControllerFixture> {
+  const broker = await controllerFixture()
   const value = encodeFeatures(new Map(Object.entries(levels)))
   const outcome = await broker.store.commit({ ifRevision: [], puts: [{ key: FEATURES_KEY, value }], deletes: [] })
   assert.ok(outcome.type === 'committed')
@@ -40,7 +40,7 @@ async function formatted(levels: { readonly [name: string]: number }): Promise<O
   return broker
 }
 
-const levelsOf = (broker: OneBroker) => Object.fromEntries(broker.image().features.levels)
+const levelsOf = (broker: ControllerFixture) => Object.fromEntries(broker.image().features.levels)
 
 for (const version of [0, 1, 2]) {
   test(`version ${version} raises a cluster that was formatted before its features existed`, async () => {
@@ -66,7 +66,7 @@ for (const version of [0, 1, 2]) {
 
 test('a feature is disabled only by a downgrade, and is then not stored', async () => {
   for (const type of [SAFE_DOWNGRADE, UNSAFE_DOWNGRADE]) {
-    await using broker = await oneBroker()
+    await using broker = await controllerFixture()
     assert.equal(await errorOf(broker, [['group.version', 0]]), 'INVALID_UPDATE_VERSION')
     assert.equal(await errorOf(broker, [['group.version', 0, type]]), 'NONE')
     assert.deepEqual(levelsOf(broker), {
@@ -83,7 +83,7 @@ test('a feature is disabled only by a downgrade, and is then not stored', async 
 })
 
 test('version 0 cannot lower, as in Kafka', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const asked = errorOf(broker, [['group.version', 0, SAFE_DOWNGRADE]], { version: 0 })
   assert.equal(await asked, 'INVALID_UPDATE_VERSION')
 })
@@ -109,7 +109,7 @@ const REFUSED: readonly Level[] = [
 
 for (const refused of REFUSED) {
   test(`${refused.join(' ')} is refused, and with it what else was asked for`, async () => {
-    await using broker = await oneBroker()
+    await using broker = await controllerFixture()
     const { features } = broker.image()
     const { errorCode, errorMessage, results } = await ask(broker, [[ELR, 0, SAFE_DOWNGRADE], refused], { version: 1 })
     assert.equal(errorName(errorCode), 'INVALID_UPDATE_VERSION')
@@ -132,7 +132,7 @@ test('a dependency can be fulfilled by another feature in the same request', asy
 })
 
 test('of two levels for one feature the last counts', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const [good, bad]: Level[] = [
     ['group.version', 1],
     ['group.version', 5],
@@ -142,7 +142,7 @@ test('of two levels for one feature the last counts', async () => {
 })
 
 test('unchanged, only validated and forbidden levels are not written', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const { revision } = broker.image()
   const off: readonly Level[] = [['group.version', 0, SAFE_DOWNGRADE]]
   assert.equal(await errorOf(broker, [['group.version', 1, SAFE_DOWNGRADE]]), 'NONE')

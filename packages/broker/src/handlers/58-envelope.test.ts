@@ -8,11 +8,11 @@ import { loadConfig } from '../config.ts'
 import { AclRules } from '../security/acl-rules.ts'
 import { allowAll } from '../security/authorizer.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { envelope } from './58-envelope.ts'
 
 test('a forwarded command is accepted on the listener for brokers, and refused on any other', async () => {
-  await using one = await oneBroker()
+  await using one = await controllerFixture()
   const ask = async (betweenBrokers: string): Promise<unknown> => {
     const { config } = loadConfig({
       overrides: {
@@ -32,7 +32,7 @@ test('a forwarded command is accepted on the listener for brokers, and refused o
 })
 
 test('a broker shows that it belongs to the cluster by what only the metadata store has', async () => {
-  await using one = await oneBroker({ others: [plaintext(2), plaintext(3)] })
+  await using one = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const nothing = Buffer.alloc(0)
   const ask = async (requestPrincipal: Buffer | null): Promise<string> => {
     const request = { requestData: nothing, requestPrincipal, clientHostAddress: nothing }
@@ -105,7 +105,7 @@ const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told
 
 /** A controller with access control lists, a topic `t`, and a token of User:ann. Broker 3 has an authorizer, too; broker 2 has none. */
 async function guarded() {
-  const one = await oneBroker({
+  const one = await controllerFixture({
     settings: { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' },
     others: [plaintext(2), { ...plaintext(3), controlsAccess: true }],
   })
@@ -137,7 +137,7 @@ async function guarded() {
   return { one, ask, [Symbol.asyncDispose]: () => one[Symbol.asyncDispose]() }
 }
 
-async function forward(one: OneBroker, from: number, requestData: Buffer) {
+async function forward(one: ControllerFixture, from: number, requestData: Buffer) {
   const rules = new AclRules([], { superUsers: new Set(['User:root']), allowsUnlisted: false })
   const handler = envelope({ ...one, localController: one.controller, authorizer: { rules, remembered: null } })
   const request = { requestData, requestPrincipal: null, clientHostAddress: Buffer.alloc(0) }
@@ -152,43 +152,43 @@ function told({ errorCode, responseData }: Awaited<ReturnType<typeof forward>>, 
 }
 
 test('the controller refuses each command of a client without rights, whatever the broker between them has decided', async () => {
-  await using world = await guarded()
-  const { revision } = world.one.image()
+  await using fixture = await guarded()
+  const { revision } = fixture.one.image()
   for (const [method, { args, told }] of Object.entries(COMMANDS)) {
     for (const from of [2, 3]) {
-      const answer = await world.ask(from, method as ControllerMethod, { args, caller: NOBODY })
+      const answer = await fixture.ask(from, method as ControllerMethod, { args, caller: NOBODY })
       assert.deepEqual(answer, told, `${method} by way of broker ${from}`)
     }
   }
-  assert.equal(world.one.image().revision, revision)
+  assert.equal(fixture.one.image().revision, revision)
 })
 
 test('of several commands the controller carries out those that the client may ask for', async () => {
-  await using world = await guarded()
+  await using fixture = await guarded()
   const rootMay = { principal: 'User:root', address: '10.0.0.1' }
   const args = [[{ ...TOPIC, name: 'new' }], { validateOnly: false }]
-  assert.deepEqual(await world.ask(2, 'createTopics', { args, caller: rootMay }), [null])
-  assert.ok(world.one.image().topicsByName.has('new'))
+  assert.deepEqual(await fixture.ask(2, 'createTopics', { args, caller: rootMay }), [null])
+  assert.ok(fixture.one.image().topicsByName.has('new'))
 })
 
 test('a broker without an authorizer that names no client gets only what brokers need themselves', async () => {
-  await using world = await guarded()
+  await using fixture = await guarded()
   const create = (from: number, names: string[]) =>
-    world.ask(from, 'createTopics', { args: [names.map((name) => ({ ...TOPIC, name })), { validateOnly: false }] })
+    fixture.ask(from, 'createTopics', { args: [names.map((name) => ({ ...TOPIC, name })), { validateOnly: false }] })
   assert.deepEqual(await create(2, ['a', '__consumer_offsets', 'b']), [...DENIED_TOPIC, null, ...DENIED_TOPIC])
   assert.deepEqual(await create(3, ['a']), [null], 'a broker of an earlier version that has checked its client')
   for (const [method, { args }] of Object.entries(COMMANDS)) {
     const isBrokers = ['allocateProducerIds', 'alterPartitions', 'reportFailedLogs'].includes(method)
-    const answer = [await world.ask(2, method as ControllerMethod, { args })].flat()
+    const answer = [await fixture.ask(2, method as ControllerMethod, { args })].flat()
     if (isBrokers) assert.doesNotMatch(String(answer), /AUTHORIZATION/, method)
     else if (method !== 'alterToken') assert.match(String(answer), /AUTHORIZATION_FAILED/, method)
   }
 })
 
 test('a command whose client cannot be read is refused', async () => {
-  await using world = await guarded()
+  await using fixture = await guarded()
   for (const caller of [null, {}, 'User:root', { principal: 'User:root' }]) {
-    const asking = world.ask(3, 'deleteTopics', { args: [['ID OF t']], caller })
+    const asking = fixture.ask(3, 'deleteTopics', { args: [['ID OF t']], caller })
     await assert.rejects(asking, { error: 'INVALID_REQUEST' })
   }
 })

@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DeletedTopics } from '@ottla/metadata'
 import { call, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { metadata } from './03-metadata.ts'
 import { describeCluster } from './60-describe-cluster.ts'
 
-const ask = (broker: OneBroker, version: number, request: object = {}) =>
+const ask = (broker: ControllerFixture, version: number, request: object = {}) =>
   call(describeCluster(broker), {
     version,
     request: { includeClusterAuthorizedOperations: false, ...request },
@@ -15,7 +15,7 @@ const ask = (broker: OneBroker, version: number, request: object = {}) =>
 
 for (const version of [0, 1, 2]) {
   test(`version ${version} tells the cluster's id and its brokers`, async () => {
-    await using broker = await oneBroker({ others: [{ ...plaintext(3), rack: 'r' }] })
+    await using broker = await controllerFixture({ others: [{ ...plaintext(3), rack: 'r' }] })
     const reply = await ask(broker, version)
     assert.deepEqual([errorsOf([reply]), reply.clusterId, reply.controllerId], [['NONE'], broker.image().clusterId, 1])
     assert.deepEqual(
@@ -30,13 +30,13 @@ for (const version of [0, 1, 2]) {
 }
 
 test('a request for controllers is refused, and one for other endpoints is unknown', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   assert.deepEqual(errorsOf([await ask(broker, 1, { endpointType: 2 })]), ['MISMATCHED_ENDPOINT_TYPE'])
   assert.deepEqual(errorsOf([await ask(broker, 1, { endpointType: 3 })]), ['UNSUPPORTED_ENDPOINT_TYPE'])
 })
 
 test('fenced brokers are returned in version 2 if requested', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const image = () => {
     const { brokers, ...rest } = broker.image()
     return { ...rest, brokers: new Map([...brokers, [2, { ...brokers.get(1)!, id: 2, fenced: true }]]) }
@@ -56,13 +56,13 @@ test('fenced brokers are returned in version 2 if requested', async () => {
 })
 
 test('the controller is the elected one, also if another broker answers', async () => {
-  await using broker = await oneBroker({ others: [plaintext(3)] })
+  await using broker = await controllerFixture({ others: [plaintext(3)] })
   const image = () => ({ ...broker.image(), controllerId: 3 })
   assert.equal((await ask({ ...broker, image }, 2)).controllerId, 3)
 })
 
 test('a fenced broker names another broker as the controller, because it is not in the list itself', async () => {
-  await using broker = await oneBroker({ others: [plaintext(3)] })
+  await using broker = await controllerFixture({ others: [plaintext(3)] })
   const image = () => {
     const { brokers, ...rest } = broker.image()
     return { ...rest, brokers: new Map([...brokers, [1, { ...brokers.get(1)!, fenced: true }]]) }

@@ -4,15 +4,15 @@ import { errorName } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { batchOf, NOW_MS, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, NOW_MS, produceOne } from '../testing/broker-fixture.ts'
 import { describeProducers } from './61-describe-producers.ts'
 
 const IDEMPOTENT = { producerId: 7, producerEpoch: 2 }
 /** Of one that has no transaction open. */
 const PRODUCER = { ...IDEMPOTENT, coordinatorEpoch: -1, currentTxnStartOffset: -1 }
 
-async function ask(world: StillWorld, name: string, partitionIndexes: number[]) {
-  const client = await world.connect()
+async function ask(fixture: BrokerFixture, name: string, partitionIndexes: number[]) {
+  const client = await fixture.connect()
   const reply = await client.ask(DescribeProducers, 0, { topics: [{ name, partitionIndexes }] })
   const [topic] = reply.topics
   assert.equal(topic!.name, name)
@@ -22,9 +22,9 @@ async function ask(world: StillWorld, name: string, partitionIndexes: number[]) 
 }
 
 test('the producers of a partition are returned with their last sequence, also after a restart', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2 })
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2 })
   await produceOne(client, batchOf())
   await produceOne(client, batchOf({ ...IDEMPOTENT, baseSequence: 0, records: [{}, {}] }))
   await produceOne(client, batchOf({ ...IDEMPOTENT, baseSequence: 2, records: [{ timestampMs: NOW_MS + 5 }] }))
@@ -33,22 +33,22 @@ test('the producers of a partition are returned with their last sequence, also a
     [1, 'NONE', []],
     [0, 'NONE', [told]],
   ]
-  assert.deepEqual(await ask(world, 't', [1, 0]), expected)
-  await using next = await world.restart()
+  assert.deepEqual(await ask(fixture, 't', [1, 0]), expected)
+  await using next = await fixture.restart()
   assert.deepEqual(await ask(next, 't', [1, 0]), expected)
 })
 
 test('missing topics and partitions have their errors', async () => {
-  await using world = await StillWorld.start()
-  await world.createTopic(await world.connect(), 't')
-  assert.deepEqual(await ask(world, 't', [5]), [[5, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
-  assert.deepEqual(await ask(world, 'none', [0]), [[0, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
-  assert.deepEqual(await ask(world, 'not a name', [0]), [[0, 'INVALID_TOPIC_EXCEPTION', []]])
+  await using fixture = await BrokerFixture.start()
+  await fixture.createTopic(await fixture.connect(), 't')
+  assert.deepEqual(await ask(fixture, 't', [5]), [[5, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
+  assert.deepEqual(await ask(fixture, 'none', [0]), [[0, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
+  assert.deepEqual(await ask(fixture, 'not a name', [0]), [[0, 'INVALID_TOPIC_EXCEPTION', []]])
 })
 
 test('an error comes with a message', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const names = ['none', 'not a name']
   const { topics } = await client.ask(DescribeProducers, 0, {
     topics: names.map((name) => ({ name, partitionIndexes: [0] })),
@@ -64,8 +64,8 @@ test('a client that may not read a topic does not see its producers', async () =
 })
 
 test('clients are told that producers can be described', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const { apiKeys } = await client.ask(ApiVersions, 0, {})
   assert.ok(apiKeys.some(({ apiKey }) => apiKey === DescribeProducers.key))
 })

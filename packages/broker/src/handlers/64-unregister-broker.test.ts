@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import { brokerKey, encodeBroker } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { unregisterBroker } from './64-unregister-broker.ts'
 
-async function unregister(broker: OneBroker, brokerId: number, denied: Denied = []) {
+async function unregister(broker: ControllerFixture, brokerId: number, denied: Denied = []) {
   const handler = unregisterBroker({ controllerAs: () => broker.client })
   const reply = await call(handler, { version: 0, request: { brokerId }, denied })
   return errorName(reply.errorCode)
 }
 
 test('a dead broker is unregistered, and a live or unknown one is refused', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const gone = encodeBroker({ ...plaintext(2), fenced: true, epoch: null, lostData: false })
   const outcome = await broker.store.commit({ ifRevision: [], puts: [{ key: brokerKey(2), value: gone }], deletes: [] })
   assert.ok(outcome.type === 'committed')

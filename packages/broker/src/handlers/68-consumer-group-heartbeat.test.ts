@@ -6,7 +6,7 @@ import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-h
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { joining, requestOf, type Said } from '../coordinator/group/testing/consumer-fixture.ts'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { GroupBroker } from '../testing/group-broker.ts'
+import { GroupFixture } from '../testing/group-fixture.ts'
 import { consumerGroupHeartbeat, heartbeatProblem } from './68-consumer-group-heartbeat.ts'
 import { consumerGroupDescribe } from './69-consumer-group-describe.ts'
 
@@ -14,18 +14,18 @@ const JOIN = { groupId: 'g', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 
 const TOPICS = { subscribedTopicNames: ['t'] }
 
 test('a member joins, is assigned, described, commits and leaves, in both versions', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   for (const version of [0, 1]) {
     const groupId = `g${version}`
     const request = { ...JOIN, ...TOPICS, groupId }
-    const joined = await harness.client.ask(ConsumerGroupHeartbeat, version, request)
-    const assigned = [{ topicId: harness.topicId, partitions: [0, 1, 2, 3] }]
+    const joined = await fixture.client.ask(ConsumerGroupHeartbeat, version, request)
+    const assigned = [{ topicId: fixture.topicId, partitions: [0, 1, 2, 3] }]
     assert.deepEqual([joined.errorCode, joined.memberId, joined.heartbeatIntervalMs], [0, 'm', 5000])
     assert.deepEqual(joined.assignment, { topicPartitions: assigned })
     const member = { group: groupId, memberId: 'm', generationId: joined.memberEpoch }
-    assert.deepEqual(await harness.commit(9, { 0: 3 }, member), ['0: NONE'])
-    assert.deepEqual(await harness.commit(9, { 0: 3 }, { ...member, generationId: 99 }), ['0: STALE_MEMBER_EPOCH'])
-    const { groups } = await harness.client.ask(ConsumerGroupDescribe, version, {
+    assert.deepEqual(await fixture.commit(9, { 0: 3 }, member), ['0: NONE'])
+    assert.deepEqual(await fixture.commit(9, { 0: 3 }, { ...member, generationId: 99 }), ['0: STALE_MEMBER_EPOCH'])
+    const { groups } = await fixture.client.ask(ConsumerGroupDescribe, version, {
       groupIds: [groupId, 'none', ''],
       includeAuthorizedOperations: false,
     })
@@ -34,16 +34,16 @@ test('a member joins, is assigned, described, commits and leaves, in both versio
     assert.equal(group!.members[0]!.clientHost, '/127.0.0.1')
     assert.deepEqual(errorName(none!.errorCode), 'GROUP_ID_NOT_FOUND')
     assert.deepEqual(errorName(empty!.errorCode), 'INVALID_GROUP_ID')
-    const left = await harness.client.ask(ConsumerGroupHeartbeat, version, { groupId, memberId: 'm', memberEpoch: -1 })
+    const left = await fixture.client.ask(ConsumerGroupHeartbeat, version, { groupId, memberId: 'm', memberEpoch: -1 })
     assert.deepEqual([left.errorCode, left.memberEpoch], [0, -1])
   }
 })
 
 test('what is refused has its error and a message', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const ask = async (parts: object) => {
     const request = { ...JOIN, ...TOPICS, ...parts }
-    const { errorCode, errorMessage } = await harness.client.ask(ConsumerGroupHeartbeat, 1, request)
+    const { errorCode, errorMessage } = await fixture.client.ask(ConsumerGroupHeartbeat, 1, request)
     return [errorName(errorCode), errorMessage]
   }
   assert.deepEqual(await ask({ memberEpoch: 4 }), ['GROUP_ID_NOT_FOUND', 'Consumer group g not found.'])
@@ -52,18 +52,18 @@ test('what is refused has its error and a message', async () => {
 })
 
 test('a broker with the protocol disabled says so', async () => {
-  await using harness = await GroupBroker.open({ 'group.coordinator.rebalance.protocols': 'classic' })
-  const joined = await harness.client.ask(ConsumerGroupHeartbeat, 1, { ...JOIN, ...TOPICS })
+  await using fixture = await GroupFixture.open({ 'group.coordinator.rebalance.protocols': 'classic' })
+  const joined = await fixture.client.ask(ConsumerGroupHeartbeat, 1, { ...JOIN, ...TOPICS })
   assert.equal(errorName(joined.errorCode), 'UNSUPPORTED_VERSION')
   const request = { groupIds: ['g'], includeAuthorizedOperations: false }
-  const { groups } = await harness.client.ask(ConsumerGroupDescribe, 1, request)
+  const { groups } = await fixture.client.ask(ConsumerGroupDescribe, 1, request)
   assert.equal(errorName(groups[0]!.errorCode), 'UNSUPPORTED_VERSION')
 })
 
 test('the features tell clients that the consumer protocol is supported', async () => {
-  await using harness = await GroupBroker.open()
+  await using fixture = await GroupFixture.open()
   const request = { clientSoftwareName: 'test', clientSoftwareVersion: '1' }
-  const { finalizedFeatures, supportedFeatures } = await harness.client.ask(ApiVersions, 4, request)
+  const { finalizedFeatures, supportedFeatures } = await fixture.client.ask(ApiVersions, 4, request)
   const isIt = ({ name }: { name: string }) => name === 'group.version'
   assert.equal(finalizedFeatures.find(isIt)?.maxVersionLevel, 1)
   const { minVersion, maxVersion } = supportedFeatures.find(isIt)!

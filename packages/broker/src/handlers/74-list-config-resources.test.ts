@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProtocolError } from '@ottla/protocol'
 import { call, type Denied } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker, plaintext } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { listConfigResources } from './74-list-config-resources.ts'
 
-async function broker(): Promise<OneBroker> {
-  const one = await oneBroker({ others: [plaintext(3)] })
+async function broker(): Promise<ControllerFixture> {
+  const one = await controllerFixture({ others: [plaintext(3)] })
   await one.client.createTopics(
     [{ name: 'orders', partitionCount: 1, replicationFactor: 1, assignments: [], configs: [] }],
     { validateOnly: false },
@@ -21,7 +21,7 @@ async function broker(): Promise<OneBroker> {
   return one
 }
 
-async function ask(one: OneBroker, version: number, resourceTypes: number[] = [], denied: Denied = []) {
+async function ask(one: ControllerFixture, version: number, resourceTypes: number[] = [], denied: Denied = []) {
   const request = version === 0 ? {} : { resourceTypes }
   const reply = await call(listConfigResources(one), { version, request, denied })
   return reply.configResources.map(({ resourceType, resourceName }) => [resourceType, resourceName])

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { call, type Denied, errorsOf } from '../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../testing/controller-fixture.ts'
 import { describeTopicPartitions } from './75-describe-topic-partitions.ts'
 
-async function withTopics(): Promise<OneBroker> {
-  const broker = await oneBroker()
+async function withTopics(): Promise<ControllerFixture> {
+  const broker = await controllerFixture()
   const commands = ['c', 'a', 'b'].map((name) => ({
     name,
     partitionCount: 3,
@@ -17,7 +17,7 @@ async function withTopics(): Promise<OneBroker> {
   return broker
 }
 
-const ask = (broker: OneBroker, request: object, denied: Denied = []) =>
+const ask = (broker: ControllerFixture, request: object, denied: Denied = []) =>
   call(describeTopicPartitions({ ...broker, partitions: { find: () => undefined, isOffline: () => false } }), {
     version: 0,
     request: { topics: [], ...request },

@@ -6,69 +6,69 @@ import { readRecords } from '@ottla/protocol/records'
 import { CorruptLogError, SKIPPED_LEASE } from '@ottla/storage'
 import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
-import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareWorld, TOPIC } from '../testing/share-fixture.ts'
+import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
 
 const EARLIEST = { group: { 'share.auto.offset.reset': 'earliest' } }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
 
 test('two consumers of a group get different records, and each is finished when it is acknowledged', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  const [a, b] = [world.consumer('a'), world.consumer('b')]
-  await world.produce({ count: 3 }, { count: 2 }, { count: 5 })
+  const fixture = await ShareFixture.open(EARLIEST)
+  const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
+  await fixture.produce({ count: 3 }, { count: 2 }, { count: 5 })
   assert.deepEqual((await a.fetch({ maxRecords: 4 })).acquired, ['0-4 x1'])
   assert.deepEqual((await b.fetch()).acquired, ['5-9 x1'])
   assert.equal(await b.acknowledge([5, 9, ACCEPT]), 'NONE')
-  assert.equal(world.states.of(ID)!.startOffset, 0)
+  assert.equal(fixture.states.of(ID)!.startOffset, 0)
   const { acknowledged, acquired } = await a.fetch({}, [[0, 4, ACCEPT]])
-  assert.deepEqual([acknowledged, acquired, world.states.of(ID)!.startOffset], ['NONE', [], 10])
+  assert.deepEqual([acknowledged, acquired, fixture.states.of(ID)!.startOffset], ['NONE', [], 10])
 })
 
 test('a new group begins where its setting says, and the leader after a change begins there, too', async () => {
-  const world = await ShareWorld.open()
-  await world.produce({ count: 3 })
-  const consumer = world.consumer('a')
+  const fixture = await ShareFixture.open()
+  await fixture.produce({ count: 3 })
+  const consumer = fixture.consumer('a')
   assert.deepEqual((await consumer.fetch()).acquired, [])
-  assert.equal(world.states.of(ID)!.startOffset, 3, 'The start is stored before any record is delivered')
-  await world.produce({ count: 2 })
+  assert.equal(fixture.states.of(ID)!.startOffset, 3, 'The start is stored before any record is delivered')
+  await fixture.produce({ count: 2 })
   assert.deepEqual((await consumer.fetch()).acquired, ['3-4 x1'])
 })
 
 test('a fetch waits for records, for locks that end and for consumers that leave', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  const [a, b] = [world.consumer('a'), world.consumer('b')]
+  const fixture = await ShareFixture.open(EARLIEST)
+  const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   const waiting = a.send({ maxWaitMs: 1000 })
-  await world.time.run(500)
-  await world.produce({ count: 2 })
+  await fixture.time.run(500)
+  await fixture.produce({ count: 2 })
   assert.deepEqual(deliveredOf(await waiting).acquired, ['0-1 x1'])
   const second = b.send({ maxWaitMs: 40_000 })
-  await world.time.run(29_000)
+  await fixture.time.run(29_000)
   await a.acknowledge([0, 0, RENEW])
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.deepEqual(deliveredOf(await second).acquired, ['1-1 x2'])
   const third = b.send({ maxWaitMs: 1000 })
   await a.die()
   assert.deepEqual(deliveredOf(await third).acquired, ['0-0 x2'])
-  assert.equal(world.time.monotonicMs(), 30_500, 'No time has passed since')
+  assert.equal(fixture.time.monotonicMs(), 30_500, 'No time has passed since')
 })
 
 test('a fetch without records answers when its time is over', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  const consumer = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  const consumer = fixture.consumer('a')
   await consumer.fetch()
-  const asked = world.time.monotonicMs()
+  const asked = fixture.time.monotonicMs()
   assert.deepEqual((await consumer.fetch({ maxWaitMs: 700 })).acquired, [])
-  assert.equal(world.time.monotonicMs() - asked, 700)
-  assert.equal(world.replyBytes.usedBytes, 0)
+  assert.equal(fixture.time.monotonicMs() - asked, 700)
+  assert.equal(fixture.replyBytes.usedBytes, 0)
 })
 
 test('acknowledgements that cannot be stored leave the record with its consumer', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 2 })
-  const [a, b] = [world.consumer('a'), world.consumer('b')]
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 2 })
+  const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   await a.fetch()
-  world.states.error = 'COORDINATOR_NOT_AVAILABLE'
+  fixture.states.error = 'COORDINATOR_NOT_AVAILABLE'
   assert.equal(await a.acknowledge([0, 1, RELEASE]), 'COORDINATOR_NOT_AVAILABLE')
-  world.states.error = null
+  fixture.states.error = null
   assert.deepEqual((await b.fetch()).acquired, [])
   assert.equal(await b.acknowledge([0, 1, ACCEPT]), 'INVALID_RECORD_STATE')
   assert.equal(await a.acknowledge([0, 1, RELEASE]), 'NONE')
@@ -76,37 +76,37 @@ test('acknowledgements that cannot be stored leave the record with its consumer'
 })
 
 test('acknowledgements of one turn are stored together, one write at a time', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 10 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 10 })
+  const a = fixture.consumer('a')
   await a.fetch()
-  const before = world.states.writes.length
+  const before = fixture.states.writes.length
   const { promise, resolve } = Promise.withResolvers<void>()
-  world.states.held = promise
+  fixture.states.held = promise
   const replies = [0, 1, 2, 3].map((offset) => a.acknowledge([offset, offset, ACCEPT]))
-  await world.time.settle()
+  await fixture.time.settle()
   const late = a.acknowledge([4, 4, ACCEPT])
-  await world.time.settle()
-  assert.equal(world.states.writes.length - before, 1)
+  await fixture.time.settle()
+  assert.equal(fixture.states.writes.length - before, 1)
   resolve()
   assert.deepEqual(await Promise.all([...replies, late]), Array(5).fill('NONE'))
   assert.deepEqual(
-    world.states.writes.slice(before).map(({ startOffset }) => startOffset),
+    fixture.states.writes.slice(before).map(({ startOffset }) => startOffset),
     [4, 5],
   )
 })
 
 test('a broker that loses the partition says so, and the next leader delivers what is not finished', async () => {
-  const world = await ShareWorld.open({
+  const fixture = await ShareFixture.open({
     ...EARLIEST,
     image: { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 1 },
   })
-  const a = world.consumer('a')
+  const a = fixture.consumer('a')
   const first = await a.fetch()
   assert.equal(first.error, 'NONE')
   const waiting = a.send({ maxWaitMs: 1000 })
   const elsewhere = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2, leaderEpoch: 2 }
-  await world.publish(elsewhere)
+  await fixture.publish(elsewhere)
   const reply = await waiting
   const [row] = reply.responses[0]!.partitions
   assert.deepEqual(
@@ -117,10 +117,10 @@ test('a broker that loses the partition says so, and the next leader delivers wh
 })
 
 test('an error that no other broker can help with names no leader', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  const a = fixture.consumer('a')
   const partitions = [{ partitionIndex: 0, acknowledgementBatches: [] }]
-  const { responses, nodeEndpoints } = await world.time.until(
+  const { responses, nodeEndpoints } = await fixture.time.until(
     a.send({ topics: [{ topicId: 'C'.repeat(22), partitions }] }),
   )
   const [row] = responses[0]!.partitions
@@ -132,61 +132,61 @@ test('an error that no other broker can help with names no leader', async () => 
 })
 
 test('a state that was initialized again is loaded again', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 }, { count: 5 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 }, { count: 5 })
+  const a = fixture.consumer('a')
   await a.fetch()
-  await world.states.initialize(ID, { stateEpoch: 1, startOffset: 5 })
+  await fixture.states.initialize(ID, { stateEpoch: 1, startOffset: 5 })
   assert.equal(await a.acknowledge([0, 9, ACCEPT]), 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
 test('a consumer that comes reads where an operator has set the offset, also if a former one has not closed its connection', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 })
-  const hanging = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 })
+  const hanging = fixture.consumer('a')
   await hanging.fetch()
   await hanging.fetch({}, [[0, 4, ACCEPT]])
   for (const state of [
     { stateEpoch: 1, startOffset: 3 },
     { stateEpoch: 1, startOffset: -1 },
   ]) {
-    await world.states.initialize(ID, state)
-    const b = world.consumer('b')
+    await fixture.states.initialize(ID, state)
+    const b = fixture.consumer('b')
     assert.equal((await b.fetch({ maxWaitMs: 500 })).error, 'NOT_LEADER_OR_FOLLOWER')
     const first = Math.max(0, state.startOffset)
     assert.deepEqual((await b.fetch()).acquired, [`${first}-4 x1`])
     assert.equal(await b.acknowledge([first, 4, ACCEPT]), 'NONE')
   }
-  const c = world.consumer('c')
+  const c = fixture.consumer('c')
   assert.equal((await c.fetch({ maxWaitMs: 500 })).error, 'NONE', 'Nothing has changed')
 })
 
 test('a consumer that leaves gives its records back, and the last one frees the memory', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 })
+  const a = fixture.consumer('a')
   await a.fetch()
   a.epoch = -1
   assert.equal(await a.acknowledge([0, 2, ACCEPT]), 'NONE')
-  await world.time.settle()
-  assert.equal(world.shares.partitions.find('g', TOPIC, 0), undefined)
-  assert.deepEqual(world.states.of(ID), {
+  await fixture.time.settle()
+  assert.equal(fixture.shares.partitions.find('g', TOPIC, 0), undefined)
+  assert.deepEqual(fixture.states.of(ID), {
     stateEpoch: 0,
     leaderEpoch: 0,
     writerEpoch: 0,
     startOffset: 3,
     batches: [3, 4].map((offset) => ({ firstOffset: offset, lastOffset: offset, deliveryState: 0, deliveryCount: 1 })),
   })
-  assert.deepEqual((await world.consumer('b').fetch()).acquired, ['3-4 x2'])
+  assert.deepEqual((await fixture.consumer('b').fetch()).acquired, ['3-4 x2'])
 })
 
 test('sessions have epochs, a limit, and an end', async () => {
-  const world = await ShareWorld.open({
+  const fixture = await ShareFixture.open({
     ...EARLIEST,
     settings: { 'group.share.max.share.sessions': '1', 'group.share.max.size': '1' },
   })
-  const [a, b] = [world.consumer('a'), world.consumer('b')]
+  const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   assert.equal(await a.acknowledge([0, 0, ACCEPT]), 'INVALID_SHARE_SESSION_EPOCH')
   assert.equal((await a.fetch()).error, 'SHARE_SESSION_NOT_FOUND')
   a.epoch = 0
@@ -195,14 +195,14 @@ test('sessions have epochs, a limit, and an end', async () => {
   assert.equal((await a.fetch()).error, 'NONE')
   a.epoch = 5
   assert.equal((await a.fetch()).error, 'INVALID_SHARE_SESSION_EPOCH')
-  const asked = world.time.monotonicMs()
+  const asked = fixture.time.monotonicMs()
   assert.equal((await b.fetch({ maxWaitMs: 300 })).error, 'SHARE_SESSION_LIMIT_REACHED')
-  assert.equal(world.time.monotonicMs() - asked, 300)
-  const [c, timers] = [world.consumer('c'), world.time.pendingTimers]
+  assert.equal(fixture.time.monotonicMs() - asked, 300)
+  const [c, timers] = [fixture.consumer('c'), fixture.time.pendingTimers]
   const late = c.send({ maxWaitMs: 2 ** 31 - 1 })
-  assert.equal(world.time.pendingTimers, timers + 1)
+  assert.equal(fixture.time.pendingTimers, timers + 1)
   await c.die()
-  assert.equal(world.time.pendingTimers, timers, 'Nothing is kept for a client that has left')
+  assert.equal(fixture.time.pendingTimers, timers, 'Nothing is kept for a client that has left')
   await late
   b.epoch = 0
   const waiting = b.send({ maxWaitMs: 5000 })
@@ -217,9 +217,9 @@ test('sessions have epochs, a limit, and an end', async () => {
 })
 
 test('who may not read gets an error, and malformed acknowledgements are refused', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 })
+  const a = fixture.consumer('a')
   await a.fetch()
   for (const acks of [
     [[2, 1, ACCEPT]],
@@ -233,117 +233,117 @@ test('who may not read gets an error, and malformed acknowledgements are refused
   ] as const) {
     assert.equal(await a.acknowledge(...acks), 'INVALID_REQUEST')
   }
-  world.denied.push(['read', 'topic', 't'])
+  fixture.denied.push(['read', 'topic', 't'])
   assert.equal((await a.fetch()).error, 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await a.acknowledge([0, 1, ACCEPT]), 'TOPIC_AUTHORIZATION_FAILED')
-  world.denied.push(['read', 'group', 'g'])
+  fixture.denied.push(['read', 'group', 'g'])
   assert.equal((await a.fetch()).error, 'GROUP_AUTHORIZATION_FAILED')
   assert.equal((await a.fetch({ groupId: null })).error, 'INVALID_REQUEST')
   assert.equal((await a.fetch({ memberId: '' })).error, 'GROUP_AUTHORIZATION_FAILED')
 })
 
 test('records that an unclean election has lost hide none of those that get their offsets', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 })
-  await world.states.initialize(ID, { stateEpoch: 4, startOffset: 2 })
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 })
+  await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 2 })
   const batches = [{ firstOffset: 3, lastOffset: 9, deliveryState: 2, deliveryCount: 1 }]
-  await world.states.write(ID, { stateEpoch: 4, leaderEpoch: 0, startOffset: 2, deliveryCompleteCount: 7, batches })
-  const a = world.consumer('a')
+  await fixture.states.write(ID, { stateEpoch: 4, leaderEpoch: 0, startOffset: 2, deliveryCompleteCount: 7, batches })
+  const a = fixture.consumer('a')
   assert.deepEqual((await a.fetch()).acquired, ['2-2 x1'])
-  await world.produce({ count: 5 })
+  await fixture.produce({ count: 5 })
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
 test('records that have got the offsets of lost ones are delivered, also if the group comes only then', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 5 })
-  await world.states.initialize(ID, { stateEpoch: 4, startOffset: 0 })
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 5 })
+  await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 0 })
   const batches = [{ firstOffset: 8, lastOffset: 8, deliveryState: 2, deliveryCount: 1 }]
-  await world.states.write(ID, { stateEpoch: 4, leaderEpoch: 0, startOffset: 7, deliveryCompleteCount: 1, batches })
-  await world.publish({ ...LEADER, leaderEpoch: 1 })
-  await world.produce({ count: 5 })
-  const a = world.consumer('a')
+  await fixture.states.write(ID, { stateEpoch: 4, leaderEpoch: 0, startOffset: 7, deliveryCompleteCount: 1, batches })
+  await fixture.publish({ ...LEADER, leaderEpoch: 1 })
+  await fixture.produce({ count: 5 })
+  const a = fixture.consumer('a')
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
 test('a fetch that has to wait for memory goes on where the log begins then', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  await world.produce({ count: 3 }, { count: 2 })
-  const { partition } = world.fixture
+  const fixture = await ShareFixture.open(EARLIEST)
+  await fixture.produce({ count: 3 }, { count: 2 })
+  const { partition } = fixture.source
   const read = partition.reads.read.bind(partition.reads)
   partition.reads.read = () => {
     partition.reads.read = read
     partition.logStart.advance(3)
     return SKIPPED_LEASE
   }
-  assert.deepEqual((await world.consumer('a').fetch()).acquired, ['3-4 x1'])
+  assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['3-4 x1'])
 })
 
 test('a request for very many partitions that are not there is refused at once', async () => {
-  const world = await ShareWorld.open(EARLIEST)
+  const fixture = await ShareFixture.open(EARLIEST)
   const partitions = Array.from({ length: 5000 }, (_, partitionIndex) => ({
     partitionIndex,
     acknowledgementBatches: [],
   }))
-  const { error } = await world.consumer('a').fetch({ topics: [{ topicId: TOPIC, partitions }] })
+  const { error } = await fixture.consumer('a').fetch({ topics: [{ topicId: TOPIC, partitions }] })
   assert.equal(error, 'INVALID_REQUEST')
 })
 
 test('an append wakes as many of a hundred consumers as it has records for', async () => {
-  const world = await ShareWorld.open(EARLIEST)
-  const { partition } = world.fixture
-  const waiting = Array.from({ length: 100 }, (_, i) => world.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
-  await world.time.settle()
+  const fixture = await ShareFixture.open(EARLIEST)
+  const { partition } = fixture.source
+  const waiting = Array.from({ length: 100 }, (_, i) => fixture.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
+  await fixture.time.settle()
   let reads = 0
   const read = partition.reads.read.bind(partition.reads)
   partition.reads.read = (...asked) => {
     reads++
     return read(...asked)
   }
-  await world.produce({ count: 3 })
-  await world.produce({ count: 3 })
+  await fixture.produce({ count: 3 })
+  await fixture.produce({ count: 3 })
   assert.equal(reads, 2)
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   const delivered = (await Promise.all(waiting)).map((reply) => deliveredOf(reply).acquired)
   assert.deepEqual(delivered.slice(0, 3), [['0-2 x1'], ['3-5 x1'], []])
 })
 
 test('a group has limits of its own, and may forbid that locks are renewed', async () => {
   const own = { 'share.delivery.count.limit': '2', 'share.renew.acknowledge.enable': 'false' }
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, ...own } })
-  await world.produce({ count: 1 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
+  await fixture.produce({ count: 1 })
+  const a = fixture.consumer('a')
   await a.fetch()
   assert.equal(await a.acknowledge([0, 0, RENEW]), 'INVALID_RECORD_STATE')
   assert.deepEqual((await a.fetch({}, [[0, 0, RELEASE]])).acquired, ['0-0 x2'])
   assert.deepEqual((await a.fetch({}, [[0, 0, RELEASE]])).acquired, [])
-  assert.equal(world.states.of(ID)!.startOffset, 1)
+  assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
 test('that a record was given up is stored later, if the share coordinator does not answer', async () => {
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, 'share.delivery.count.limit': '2' } })
-  await world.produce({ count: 1 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, 'share.delivery.count.limit': '2' } })
+  await fixture.produce({ count: 1 })
+  const a = fixture.consumer('a')
   await a.fetch()
   await a.fetch({}, [[0, 0, RELEASE]])
-  world.states.error = 'COORDINATOR_NOT_AVAILABLE'
-  await world.time.run(31_000)
-  world.states.error = null
+  fixture.states.error = 'COORDINATOR_NOT_AVAILABLE'
+  await fixture.time.run(31_000)
+  fixture.states.error = null
   assert.deepEqual((await a.fetch()).acquired, [])
-  assert.equal(world.states.of(ID)!.startOffset, 1)
+  assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
 test('a record that is given up is written to the topic for dead letters, before it is finished', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, ...own, 'share.delivery.count.limit': '2' } })
-  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
-  await world.produce({ count: 3 }, { count: 2 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own, 'share.delivery.count.limit': '2' } })
+  await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await fixture.produce({ count: 3 }, { count: 2 })
+  const a = fixture.consumer('a')
   await a.fetch()
   await a.fetch({}, [[0, 4, GAP, REJECT, RELEASE, ACCEPT, REJECT]])
   assert.equal(await a.acknowledge([2, 2, RELEASE]), 'NONE')
-  await world.time.run(1_000)
-  const batches = await readBatches(world.letters!.partition.log)
+  await fixture.time.run(1_000)
+  const batches = await readBatches(fixture.letters!.partition.log)
   const letters = batches.flatMap((batch) => readRecords(batch))
   assert.deepEqual(
     letters.map(({ value, headers }) => [value?.toString('hex'), ...headers.map((one) => String(one.value))]),
@@ -353,32 +353,34 @@ test('a record that is given up is written to the topic for dead letters, before
       ['03'.repeat(10), 't', '0', '2', 'g', '2', 'Offset delivery count exceeded the threshold.'],
     ],
   )
-  assert.equal(world.states.of(ID)!.startOffset, 5)
+  assert.equal(fixture.states.of(ID)!.startOffset, 5)
 })
 
 test('a record stays unfinished while its dead letter cannot be written, and the log says so', async () => {
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, 'errors.deadletterqueue.topic.name': 'dlq.t' } })
-  await world.produce({ count: 1 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({
+    group: { ...EARLIEST.group, 'errors.deadletterqueue.topic.name': 'dlq.t' },
+  })
+  await fixture.produce({ count: 1 })
+  const a = fixture.consumer('a')
   await a.fetch()
   assert.equal(await a.acknowledge([0, 0, REJECT]), 'NONE')
-  await world.time.run(60_000)
-  assert.deepEqual([world.states.of(ID)!.startOffset, (await a.fetch()).acquired], [0, []])
-  assert.match(world.fixture.parts.logger.lines.at(-1)!.message, /Cannot write dead letters/)
-  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
-  await world.time.run(3_000)
-  assert.deepEqual([world.states.of(ID)!.startOffset, world.letters!.partition.logEndOffset], [1, 1])
+  await fixture.time.run(60_000)
+  assert.deepEqual([fixture.states.of(ID)!.startOffset, (await a.fetch()).acquired], [0, []])
+  assert.match(fixture.source.parts.logger.lines.at(-1)!.message, /Cannot write dead letters/)
+  await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await fixture.time.run(3_000)
+  assert.deepEqual([fixture.states.of(ID)!.startOffset, fixture.letters!.partition.logEndOffset], [1, 1])
 })
 
 test('a dead letter that is too large for its topic comes by itself, or without the value, or if that cannot be read', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, ...own } })
-  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
-  await world.produce(...[100_000, 100_000, 1_048_500, 20].map((valueBytes) => ({ count: 1, valueBytes })))
-  await world.produce({ count: 1, valueBytes: 900_000 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
+  await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await fixture.produce(...[100_000, 100_000, 1_048_500, 20].map((valueBytes) => ({ count: 1, valueBytes })))
+  await fixture.produce({ count: 1, valueBytes: 900_000 })
+  const a = fixture.consumer('a')
   await a.fetch({ maxBytes: 10_000_000 })
-  const { partition } = world.fixture
+  const { partition } = fixture.source
   const read = partition.reads.read.bind(partition.reads)
   partition.reads.read = (request, reader) => {
     if (request.offset === 3) throw new CorruptLogError('The record is damaged')
@@ -390,8 +392,8 @@ test('a dead letter that is too large for its topic comes by itself, or without 
     [4, 4],
   ] as const)
     await a.acknowledge([first, last, REJECT])
-  await world.time.run(1_000)
-  const letters = (await readBatches(world.letters!.partition.log)).flatMap((batch) => readRecords(batch))
+  await fixture.time.run(1_000)
+  const letters = (await readBatches(fixture.letters!.partition.log)).flatMap((batch) => readRecords(batch))
   assert.deepEqual(
     letters.map(({ value, headers }) => [String(headers[2]!.value), value?.length ?? null]),
     [
@@ -406,36 +408,36 @@ test('a dead letter that is too large for its topic comes by itself, or without 
 
 test('the dead letters of scattered records read their batch once', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
-  const world = await ShareWorld.open({ group: { ...EARLIEST.group, ...own } })
-  await world.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
-  await world.produce({ count: 5 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
+  await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
+  await fixture.produce({ count: 5 })
+  const a = fixture.consumer('a')
   await a.fetch()
-  const read = mock.method(world.fixture.partition.reads, 'read')
+  const read = mock.method(fixture.source.partition.reads, 'read')
   await a.acknowledge([0, 4, REJECT, ACCEPT, REJECT, ACCEPT, REJECT])
-  await world.time.run(1_000)
-  const letters = (await readBatches(world.letters!.partition.log)).flatMap((batch) => readRecords(batch))
+  await fixture.time.run(1_000)
+  const letters = (await readBatches(fixture.letters!.partition.log)).flatMap((batch) => readRecords(batch))
   assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
 test('a connection on which sessions begin again and again remembers the last one', async () => {
-  const world = await ShareWorld.open(EARLIEST)
+  const fixture = await ShareFixture.open(EARLIEST)
   const closed = new AbortController()
   const begin = (memberId: string) =>
-    world.shares.sessions.fetch({ groupId: 'g', memberId, epoch: 0, added: [], forgotten: [], closed: closed.signal })
+    fixture.shares.sessions.fetch({ groupId: 'g', memberId, epoch: 0, added: [], forgotten: [], closed: closed.signal })
   for (let i = 0; i < 5; i++) begin('a')
   begin('b')
-  assert.deepEqual([getEventListeners(closed.signal, 'abort').length, world.shares.sessions.count], [2, 2])
+  assert.deepEqual([getEventListeners(closed.signal, 'abort').length, fixture.shares.sessions.count], [2, 2])
   closed.abort()
-  assert.equal(world.shares.sessions.count, 0)
+  assert.equal(fixture.shares.sessions.count, 0)
   begin('c')
-  assert.equal(world.shares.sessions.count, 0, 'The connection has closed')
+  assert.equal(fixture.shares.sessions.count, 0, 'The connection has closed')
 })
 
 test('a group that reads what is committed waits for open transactions, and never gets records of aborted ones', async () => {
   const group = { ...EARLIEST.group, 'share.isolation.level': 'read_committed' }
-  const world = await ShareWorld.open({ group })
-  const { partition } = world.fixture
+  const fixture = await ShareFixture.open({ group })
+  const { partition } = fixture.source
   const begin = (producerId: number, count: number): void => {
     const buffer = testBatch({ producerId, producerEpoch: 0, baseSequence: 0, transactional: true, count })
     const asked = { buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000, guard: 'none needed' } as const
@@ -443,17 +445,17 @@ test('a group that reads what is committed waits for open transactions, and neve
   }
   const end = async (producerId: number, outcome: 'commit' | 'abort'): Promise<void> => {
     partition.transactions.end({ producerId, epoch: 0, coordinatorEpoch: 0, outcome, version: 1 }, 'internal')
-    await world.time.settle()
+    await fixture.time.settle()
   }
   begin(7, 2)
   begin(8, 3)
-  await world.produce({ count: 1 })
-  const a = world.consumer('a')
+  await fixture.produce({ count: 1 })
+  const a = fixture.consumer('a')
   assert.deepEqual((await a.fetch()).acquired, [])
   await end(7, 'abort')
   assert.deepEqual((await a.fetch()).acquired, [], 'The first open transaction is behind what is aborted')
   await end(8, 'commit')
   assert.deepEqual((await a.fetch()).acquired, ['2-5 x1'])
   await a.acknowledge([2, 5, ACCEPT])
-  assert.equal(world.states.of(ID)!.startOffset, 8, 'The markers are finished, too')
+  assert.equal(fixture.states.of(ID)!.startOffset, 8, 'The markers are finished, too')
 })

@@ -5,7 +5,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import { batchOf, fetchOne, fetchRequest, produceError, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, fetchRequest, produceError } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const FILTER = {
@@ -28,8 +28,8 @@ const ACL = {
 }
 
 test('without an authoriser ACLs are neither shown nor taken, and each is told that security is disabled', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   for (let version = 1; version <= 3; version++) {
     const shown = await client.ask(DescribeAcls, version, FILTER)
     const { results } = await client.ask(CreateAcls, version, { creations: [ACL, ACL] })
@@ -50,19 +50,19 @@ const [READ, WRITE, DENY] = [3, 4, 2]
 const ADMIN_HOST = '10.0.0.1'
 
 /** A broker on which clients at ADMIN_HOST may do everything, and others what a test allows. */
-async function guarded(): Promise<{ world: StillWorld; admin: RawClient; client: RawClient } & AsyncDisposable> {
+async function guarded(): Promise<{ fixture: BrokerFixture; admin: RawClient; client: RawClient } & AsyncDisposable> {
   const settings = { 'authorizer.class.name': AUTHORIZER, 'allow.everyone.if.no.acl.found': 'true' }
-  const world = await StillWorld.start({ settings })
-  const admin = await world.connect({ host: ADMIN_HOST })
-  const client = await world.connect()
-  await world.createTopic(admin, 't')
+  const fixture = await BrokerFixture.start({ settings })
+  const admin = await fixture.connect({ host: ADMIN_HOST })
+  const client = await fixture.connect()
+  await fixture.createTopic(admin, 't')
   const everything = { principal: ANYBODY, host: ADMIN_HOST, operation: ALL }
   const errors = await create(admin, [
     { ...everything, resourceType: CLUSTER, resourceName: 'kafka-cluster' },
     { ...everything, resourceName: '*' },
   ])
   assert.deepEqual(errors, ['NONE', 'NONE'])
-  return { world, admin, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  return { fixture, admin, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 async function create(client: RawClient, acls: readonly Creation[]): Promise<string[]> {
@@ -78,13 +78,13 @@ async function shown(client: RawClient, filter: Partial<RequestInputOf<typeof De
 
 test('an entry counts from its answer on, survives a restart, and ends with its deletion', async () => {
   await using one = await guarded()
-  const { admin, client, world } = one
+  const { admin, client, fixture } = one
   assert.equal(await produceError(client, batchOf()), 'TOPIC_AUTHORIZATION_FAILED')
   const writing = { resourceName: 't', principal: ANYBODY, operation: WRITE }
   assert.deepEqual(await create(admin, [writing, writing]), ['NONE', 'NONE'])
   assert.equal(await produceError(client, batchOf()), 'NONE')
   assert.deepEqual(await create(client, [writing]), ['CLUSTER_AUTHORIZATION_FAILED'])
-  await using again = await world.restart()
+  await using again = await fixture.restart()
   const later = await again.connect({ host: ADMIN_HOST })
   assert.equal(await produceError(await again.connect(), batchOf()), 'NONE')
   const { filterResults } = await later.ask(DeleteAcls, 3, {
@@ -107,10 +107,10 @@ test('an entry counts from its answer on, survives a restart, and ends with its 
 
 test('the log names the topic that a reader may not read, although other errors of a fetch are normal', async () => {
   await using one = await guarded()
-  const before = one.world.logger.lines.length
+  const before = one.fixture.logger.lines.length
   await fetchOne(one.admin, { topic: 'none' })
   await fetchOne(one.client)
-  const told = one.world.logger.lines.slice(before).map(({ message }) => message)
+  const told = one.fixture.logger.lines.slice(before).map(({ message }) => message)
   assert.deepEqual(told, ['Refused Fetch of "t-0": TOPIC_AUTHORIZATION_FAILED'])
 })
 
@@ -165,5 +165,5 @@ test('a reader that waits at a topic is told at once that it may not read any mo
   await create(admin, [{ resourceName: 't', principal: ANYBODY, operation: READ, permissionType: DENY }])
   const [topic] = (await waiting).responses
   assert.equal(errorName(topic!.partitions[0]!.errorCode), 'TOPIC_AUTHORIZATION_FAILED')
-  assert.ok(one.world.time.monotonicMs() < 100_000)
+  assert.ok(one.fixture.time.monotonicMs() < 100_000)
 })

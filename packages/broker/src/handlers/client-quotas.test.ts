@@ -11,7 +11,14 @@ import type { AlterQuotas } from '../cluster/commands/controller-client.ts'
 import { clientOf, decodeCall, encodeCall } from '../cluster/commands/forwarded-call.ts'
 import { planAlterQuotas } from '../cluster/controller/quota-plans.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { batchOf, fetchOne, fetchRequest, produceOne, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
+import {
+  BrokerFixture,
+  batchOf,
+  fetchOne,
+  fetchRequest,
+  produceOne,
+  produceRequest,
+} from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { alterClientQuotas } from './49-alter-client-quotas.ts'
 
@@ -48,8 +55,8 @@ async function described(
 }
 
 test('entities and limits come in the order in which Kafka answers', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const limits = { producer_byte_rate: 1, consumer_byte_rate: 2, request_percentage: 3 }
   assert.deepEqual(await alter(client, [{ user: 'u', 'client-id': 'c' }, limits]), ['ok'])
   const { entries } = await client.ask(DescribeClientQuotas, 1, { components: [], strict: false })
@@ -60,8 +67,8 @@ test('entities and limits come in the order in which Kafka answers', async () =>
 })
 
 test('what reading and answering costs counts for request_percentage', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect({ clientId: 'busy' })
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect({ clientId: 'busy' })
   // One millisecond in ten seconds.
   await alter(client, [{ 'client-id': 'busy' }, { request_percentage: 0.01 }])
   let asked = 1
@@ -70,9 +77,9 @@ test('what reading and answering costs counts for request_percentage', async () 
 })
 
 test('a producer over its quota gets its reply at once, and its next request is read after the pause', async () => {
-  await using world = await StillWorld.start()
-  const [slow, other] = [await world.connect({ clientId: 'slow' }), await world.connect({ clientId: 'other' })]
-  await world.createTopic(other, 't')
+  await using fixture = await BrokerFixture.start()
+  const [slow, other] = [await fixture.connect({ clientId: 'slow' }), await fixture.connect({ clientId: 'other' })]
+  await fixture.createTopic(other, 't')
   assert.deepEqual(await alter(other, [{ 'client-id': 'slow' }, { producer_byte_rate: 1000 }]), ['ok'])
   const records = batchOf({ records: [{ value: 'x'.repeat(20_000) }] })
   const reply = await slow.ask(Produce, 12, produceRequest(records))
@@ -80,31 +87,31 @@ test('a producer over its quota gets its reply at once, and its next request is 
   assert.ok(reply.throttleTimeMs > 10_000 && reply.throttleTimeMs < 10_300, `${reply.throttleTimeMs}`)
 
   slow.send(Produce, 12, produceRequest(batchOf()))
-  await world.time.run(reply.throttleTimeMs - 100)
+  await fixture.time.run(reply.throttleTimeMs - 100)
   assert.equal(slow.takeFrame(), null)
   assert.equal((await produceOne(other, batchOf())).errorCode, 0, 'others notice nothing')
-  await world.time.run(200)
+  await fixture.time.run(200)
   assert.notEqual(slow.takeFrame(), null)
 })
 
 test('requests that a producer has sent ahead wait too, also while the first one waits for the disk', async () => {
-  await using world = await StillWorld.start()
-  const [slow, other] = [await world.connect({ clientId: 'slow' }), await world.connect({ clientId: 'other' })]
-  await world.createTopic(other, 't')
+  await using fixture = await BrokerFixture.start()
+  const [slow, other] = [await fixture.connect({ clientId: 'slow' }), await fixture.connect({ clientId: 'other' })]
+  await fixture.createTopic(other, 't')
   await alter(other, [{ 'client-id': 'slow' }, { producer_byte_rate: 1000 }])
   const stored = async () => (await fetchOne(other, { offset: 0 })).highWatermark
   const request = produceRequest(batchOf({ records: [{ value: 'x'.repeat(20_000) }] }))
   for (let i = 0; i < 3; i++) slow.send(Produce, 12, request)
-  await world.time.run(100)
+  await fixture.time.run(100)
   assert.equal(await stored(), 1)
-  await world.time.run(10_500)
+  await fixture.time.run(10_500)
   assert.equal(await stored(), 2)
 })
 
 test('a producer that sends far too much for its quota gets its reply, with the longest pause that fits into one', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 4 })
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 4 })
   await alter(client, [{ user: null }, { producer_byte_rate: 1 }])
   const records = batchOf({ records: [{ value: 'x'.repeat(900_000) }] })
   const partitionData = [0, 1, 2, 3].map((index) => ({ index, records }))
@@ -113,33 +120,33 @@ test('a producer that sends far too much for its quota gets its reply, with the 
 })
 
 test('a fetch that waits while the first quota is set does not pay for its wait', async () => {
-  await using world = await StillWorld.start()
-  const [admin, reader] = [await world.connect(), await world.connect()]
-  await world.createTopic(admin, 't')
+  await using fixture = await BrokerFixture.start()
+  const [admin, reader] = [await fixture.connect(), await fixture.connect()]
+  await fixture.createTopic(admin, 't')
   reader.send(Fetch, 12, fetchRequest({ maxWaitMs: 60_000 }))
-  await world.time.settle()
+  await fixture.time.settle()
   await alter(admin, [{ user: null }, { request_percentage: 1 }])
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   assert.equal((await reader.receive(Fetch, 12))!.throttleTimeMs, 0)
 })
 
 test('with acks=0 there is no reply, and the producer pauses too', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   await alter(client, [{ user: null }, { producer_byte_rate: 1000 }])
   client.send(Produce, 12, produceRequest(batchOf({ records: [{ value: 'x'.repeat(20_000) }] }), { acks: 0 }))
   client.send(Fetch, 12, fetchRequest())
-  await world.time.run(9000)
+  await fixture.time.run(9000)
   assert.equal(client.takeFrame(), null)
-  await world.time.run(2000)
+  await fixture.time.run(2000)
   assert.notEqual(client.takeFrame(), null)
 })
 
 test('a consumer over its quota gets its records, and pauses afterwards; a reply never exceeds the quota for good', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   for (let i = 0; i < 5; i++) await produceOne(client, batchOf({ records: [{ value: 'x'.repeat(8000) }] }))
   await alter(client, [{ user: 'ANONYMOUS' }, { consumer_byte_rate: 1000 }])
   const reply = await client.ask(Fetch, 12, fetchRequest())
@@ -149,8 +156,8 @@ test('a consumer over its quota gets its records, and pauses afterwards; a reply
 })
 
 test('quotas are found by exact name, default, any name, and exactly these types', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const [a, all, both] = [{ user: 'a/"ü' }, { user: null }, { user: 'a/"ü', 'client-id': 'c' }]
   const limit = { producer_byte_rate: 5, request_percentage: 0.5 }
   assert.deepEqual(await alter(client, [a, limit], [all, limit], [both, limit]), ['ok', 'ok', 'ok'])
@@ -169,10 +176,10 @@ test('quotas are found by exact name, default, any name, and exactly these types
 })
 
 test('quotas stay over a restart of the broker, also the largest one', async () => {
-  await using world = await StillWorld.start()
+  await using fixture = await BrokerFixture.start()
   const limits = { consumer_byte_rate: 7, producer_byte_rate: 2 ** 63 }
-  assert.deepEqual(await alter(await world.connect(), [{ user: 'a' }, limits]), ['ok'])
-  await using again = await world.restart()
+  assert.deepEqual(await alter(await fixture.connect(), [{ user: 'a' }, limits]), ['ok'])
+  await using again = await fixture.restart()
   assert.deepEqual(await described(await again.connect(), []), [[{ user: 'a' }, limits]])
 })
 
@@ -237,8 +244,8 @@ test('a limit that is no finite number stays a wrong limit on its way to the con
 })
 
 test('a quota that cannot hold is refused with the reason, and the others of the request are set', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   for (const [entity, limits, told] of REFUSED) {
     const [refused, good] = await alter(client, [entity, limits], [{ user: 'good' }, { producer_byte_rate: 1 }])
     assert.match(refused!, told)

@@ -9,7 +9,7 @@ import { type Codec, compress, compressionNumber } from '@ottla/protocol/records
 import { ClientTelemetry } from '../telemetry/client-telemetry.ts'
 import { OtlpReader } from '../telemetry/otlp-metrics.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { otlpMessage } from '../testing/otlp-message.ts'
 import { getTelemetrySubscriptions } from './71-get-telemetry-subscriptions.ts'
 import { pushTelemetry } from './72-push-telemetry.ts'
@@ -30,7 +30,7 @@ interface Value {
   readonly sum?: 'whole' | 'delta'
 }
 
-class World {
+class Fixture {
   readonly time = new FakeTime()
   readonly #config = brokerConfig({ 'telemetry.max.bytes': '2000' })
   #image: MetadataImage = emptyImage
@@ -111,30 +111,30 @@ function encoded(values: readonly Value[]): Buffer {
 }
 
 test('a client hears what it shall push, by all subscriptions that match it', async () => {
-  const world = new World()
-  const none = await world.ask('other', ZERO_UUID)
+  const fixture = new Fixture()
+  const none = await fixture.ask('other', ZERO_UUID)
   assert.notEqual(none.clientInstanceId, ZERO_UUID)
   assert.deepEqual([none.requestedMetrics, none.pushIntervalMs, none.telemetryMaxBytes], [[], 300_000, 2000])
-  world.subscribe({ producers: PRODUCERS, lag: { metrics: 'a.lag,a.b', 'interval.ms': '3600000' } })
-  const both = await world.ask()
+  fixture.subscribe({ producers: PRODUCERS, lag: { metrics: 'a.lag,a.b', 'interval.ms': '3600000' } })
+  const both = await fixture.ask()
   assert.deepEqual(both.requestedMetrics, ['a.b', 'a.lag', 'org.apache.kafka.producer.'])
   assert.equal(both.pushIntervalMs, INTERVAL_MS)
-  assert.deepEqual((await world.ask('app')).error, 'THROTTLING_QUOTA_EXCEEDED')
-  world.subscribe({ all: { metrics: '*', match: 'client_software_name=unknown,client_source_port=50000' } })
-  const all = await world.ask()
+  assert.deepEqual((await fixture.ask('app')).error, 'THROTTLING_QUOTA_EXCEEDED')
+  fixture.subscribe({ all: { metrics: '*', match: 'client_software_name=unknown,client_source_port=50000' } })
+  const all = await fixture.ask()
   assert.deepEqual(
     [all.error, all.requestedMetrics, all.subscriptionId === both.subscriptionId],
     ['NONE', ['*'], false],
   )
-  const other = new World()
+  const other = new Fixture()
   other.subscribe({ producers: PRODUCERS, lag: { metrics: 'a.lag,a.b' } })
   assert.equal((await other.ask()).subscriptionId, both.subscriptionId, 'Every broker names it alike')
 })
 
 test('pushed metrics are shown with the labels of their client, whatever names it has chosen', async () => {
-  const world = new World()
-  world.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
-  const { subscriptionId } = await world.ask()
+  const fixture = new Fixture()
+  fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
+  const { subscriptionId } = await fixture.ask()
   const values: Value[] = [
     {
       name: 'org.apache.kafka.producer.record.send.total',
@@ -148,11 +148,11 @@ test('pushed metrics are shown with the labels of their client, whatever names i
     { name: 'org.apache.kafka.avg', value: Number.NaN },
   ]
   for (const codec of ['none', 'gzip', 'zstd', 'lz4', 'snappy'] as const) {
-    assert.equal(await world.push(subscriptionId, values, { codec }), 'NONE', codec)
-    await world.time.run(INTERVAL_MS)
+    assert.equal(await fixture.push(subscriptionId, values, { codec }), 'NONE', codec)
+    await fixture.time.run(INTERVAL_MS)
   }
   const own = `client_instance_id="${ID}",client_id="app-1"`
-  assert.deepEqual(world.shown(), [
+  assert.deepEqual(fixture.shown(), [
     '# TYPE org_apache_kafka_producer_record_send_total counter',
     `org_apache_kafka_producer_record_send_total{group_id="g",topic_name="a\\"\\n\\\\b",${own}} 7`,
     '# TYPE org_apache_kafka_consumer_lag gauge',
@@ -163,68 +163,68 @@ test('pushed metrics are shown with the labels of their client, whatever names i
 })
 
 test('counters add up where a client pushes what is new, and gauges go when they are not pushed any more', async () => {
-  const world = new World()
-  world.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
-  const { subscriptionId } = await world.ask()
-  await world.push(subscriptionId, [
+  const fixture = new Fixture()
+  fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
+  const { subscriptionId } = await fixture.ask()
+  await fixture.push(subscriptionId, [
     { name: 'sent', value: 2, sum: 'delta' },
     { name: 'lag', value: 1 },
   ])
-  await world.time.run(INTERVAL_MS)
-  await world.push(subscriptionId, [{ name: 'sent', value: 3, sum: 'delta' }])
-  assert.match(world.shown().join(), /^# TYPE client_sent counter,client_sent\{.*\} 5$/)
-  assert.equal(world.telemetry.pushed.count, 1)
+  await fixture.time.run(INTERVAL_MS)
+  await fixture.push(subscriptionId, [{ name: 'sent', value: 3, sum: 'delta' }])
+  assert.match(fixture.shown().join(), /^# TYPE client_sent counter,client_sent\{.*\} 5$/)
+  assert.equal(fixture.telemetry.pushed.count, 1)
 })
 
 test('a push comes at its time, for the right subscription, in a size and form that can be read', async () => {
-  const world = new World()
-  world.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
-  const { subscriptionId: id } = await world.ask()
-  const next = () => world.time.run(INTERVAL_MS)
-  assert.equal(await world.push(id, []), 'NONE')
-  assert.equal(await world.push(id, []), 'THROTTLING_QUOTA_EXCEEDED')
+  const fixture = new Fixture()
+  fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
+  const { subscriptionId: id } = await fixture.ask()
+  const next = () => fixture.time.run(INTERVAL_MS)
+  assert.equal(await fixture.push(id, []), 'NONE')
+  assert.equal(await fixture.push(id, []), 'THROTTLING_QUOTA_EXCEEDED')
   await next()
-  assert.equal(await world.push(id + 1, []), 'UNKNOWN_SUBSCRIPTION_ID')
-  assert.equal((await world.ask()).error, 'NONE', 'It may ask at once')
+  assert.equal(await fixture.push(id + 1, []), 'UNKNOWN_SUBSCRIPTION_ID')
+  assert.equal((await fixture.ask()).error, 'NONE', 'It may ask at once')
   await next()
-  assert.equal(await world.push(id, Buffer.alloc(10), { codec: 9 }), 'UNSUPPORTED_COMPRESSION_TYPE')
+  assert.equal(await fixture.push(id, Buffer.alloc(10), { codec: 9 }), 'UNSUPPORTED_COMPRESSION_TYPE')
   await next()
-  assert.equal(await world.push(id, Buffer.alloc(2001)), 'TELEMETRY_TOO_LARGE')
+  assert.equal(await fixture.push(id, Buffer.alloc(2001)), 'TELEMETRY_TOO_LARGE')
   await next()
-  assert.equal(await world.push(id, Buffer.alloc(1_000_000), { codec: 'gzip' }), 'TELEMETRY_TOO_LARGE')
+  assert.equal(await fixture.push(id, Buffer.alloc(1_000_000), { codec: 'gzip' }), 'TELEMETRY_TOO_LARGE')
   await next()
-  assert.equal(await world.push(id, Buffer.from('no message at all')), 'INVALID_RECORD')
+  assert.equal(await fixture.push(id, Buffer.from('no message at all')), 'INVALID_RECORD')
   await next()
-  assert.equal(await world.push(id, Buffer.from('not packed'), { codec: 1 }), 'INVALID_RECORD')
+  assert.equal(await fixture.push(id, Buffer.from('not packed'), { codec: 1 }), 'INVALID_RECORD')
   for (const reserved of [ZERO_UUID, 'AAAAAAAAAAAAAAAAAAAAAQ']) {
-    assert.equal(await world.push(id, [], { id: reserved }), 'INVALID_REQUEST')
+    assert.equal(await fixture.push(id, [], { id: reserved }), 'INVALID_REQUEST')
   }
-  assert.equal(await world.push(id, [{ name: 'last', value: 1 }], { terminating: true }), 'NONE')
-  assert.equal(await world.push(id, []), 'INVALID_REQUEST')
-  assert.equal(world.shown().length, 2)
+  assert.equal(await fixture.push(id, [{ name: 'last', value: 1 }], { terminating: true }), 'NONE')
+  assert.equal(await fixture.push(id, []), 'INVALID_REQUEST')
+  assert.equal(fixture.shown().length, 2)
 })
 
 test('what a client has pushed stays for a minute after it has left, and silent clients are forgotten', async () => {
-  const world = new World()
-  world.subscribe({ all: { metrics: '*' } })
-  const { subscriptionId } = await world.ask()
-  await world.push(subscriptionId, [{ name: 'a', value: 1 }])
-  for (let i = 0; i < 20; i++) await world.ask('app-1', `${String.fromCharCode(97 + i)}${ID.slice(1)}`)
-  assert.equal(world.telemetry.count, 21)
-  await world.time.run(20 * 60_000)
-  assert.deepEqual(world.shown(), [])
-  assert.equal(world.telemetry.count, 0)
-  await world.push((await world.ask()).subscriptionId, [{ name: 'a', value: 1 }])
-  world.connection.abort()
-  await world.time.run(50_000)
-  assert.deepEqual([world.shown().length, world.telemetry.count], [2, 0])
-  await world.time.run(11_000)
-  assert.deepEqual(world.shown(), [])
+  const fixture = new Fixture()
+  fixture.subscribe({ all: { metrics: '*' } })
+  const { subscriptionId } = await fixture.ask()
+  await fixture.push(subscriptionId, [{ name: 'a', value: 1 }])
+  for (let i = 0; i < 20; i++) await fixture.ask('app-1', `${String.fromCharCode(97 + i)}${ID.slice(1)}`)
+  assert.equal(fixture.telemetry.count, 21)
+  await fixture.time.run(20 * 60_000)
+  assert.deepEqual(fixture.shown(), [])
+  assert.equal(fixture.telemetry.count, 0)
+  await fixture.push((await fixture.ask()).subscriptionId, [{ name: 'a', value: 1 }])
+  fixture.connection.abort()
+  await fixture.time.run(50_000)
+  assert.deepEqual([fixture.shown().length, fixture.telemetry.count], [2, 0])
+  await fixture.time.run(11_000)
+  assert.deepEqual(fixture.shown(), [])
 })
 
 test('what a client pushes without a subscription is not kept', async () => {
-  const world = new World()
-  const { subscriptionId } = await world.ask()
-  assert.equal(await world.push(subscriptionId, [{ name: 'a', value: 1 }]), 'NONE')
-  assert.deepEqual(world.shown(), [])
+  const fixture = new Fixture()
+  const { subscriptionId } = await fixture.ask()
+  assert.equal(await fixture.push(subscriptionId, [{ name: 'a', value: 1 }]), 'NONE')
+  assert.deepEqual(fixture.shown(), [])
 })

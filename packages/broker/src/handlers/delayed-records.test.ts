@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
-import { ACCEPT, deliveredOf, RELEASE, ShareWorld, TOPIC } from '../testing/share-fixture.ts'
+import { ACCEPT, deliveredOf, RELEASE, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
 
 const GROUP = { 'share.auto.offset.reset': 'earliest' }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
@@ -17,98 +17,98 @@ function batchOf(times: readonly (number | string | null)[], fields: TestBatch =
 
 test('a record comes when it is due, and holds back no other', async () => {
   for (const codec of ['none', 'lz4'] as const) {
-    const world = await ShareWorld.open({ group: GROUP })
-    const nowMs = world.time.wallMs()
-    const [a, b] = [world.consumer('a'), world.consumer('b')]
-    await world.produce(batchOf([null, nowMs + 5000, nowMs + 5001, null], { codec }), batchOf([null]))
+    const fixture = await ShareFixture.open({ group: GROUP })
+    const nowMs = fixture.time.wallMs()
+    const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
+    await fixture.produce(batchOf([null, nowMs + 5000, nowMs + 5001, null], { codec }), batchOf([null]))
     assert.deepEqual((await a.fetch()).acquired, ['0-0 x1', '3-4 x1'], codec)
     await a.acknowledge([0, 0, ACCEPT], [3, 4, ACCEPT])
-    assert.equal(world.states.of(ID)!.startOffset, 1)
-    const sentMs = world.time.monotonicMs()
+    assert.equal(fixture.states.of(ID)!.startOffset, 1)
+    const sentMs = fixture.time.monotonicMs()
     const waiting = b.send({ maxWaitMs: 60_000 })
-    assert.deepEqual(deliveredOf(await world.time.until(waiting)).acquired, ['1-1 x1'])
-    assert.equal(world.time.wallMs(), nowMs + 5000)
+    assert.deepEqual(deliveredOf(await fixture.time.until(waiting)).acquired, ['1-1 x1'])
+    assert.equal(fixture.time.wallMs(), nowMs + 5000)
     assert.deepEqual((await a.fetch({ maxWaitMs: 10 })).acquired, ['2-2 x1'])
-    assert.ok(world.time.monotonicMs() - sentMs < 5002)
+    assert.ok(fixture.time.monotonicMs() - sentMs < 5002)
     assert.equal(await a.acknowledge([2, 2, ACCEPT]), 'NONE')
     assert.equal(await b.acknowledge([1, 1, ACCEPT]), 'NONE')
-    assert.equal(world.states.of(ID)!.startOffset, 5)
+    assert.equal(fixture.states.of(ID)!.startOffset, 5)
   }
 })
 
 test('a released record that compaction removes holds back none behind delayed ones', async () => {
-  const world = await ShareWorld.open({ group: GROUP })
-  await world.produce(batchOf([null]), batchOf([world.time.wallMs() + DAY_MS]))
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: GROUP })
+  await fixture.produce(batchOf([null]), batchOf([fixture.time.wallMs() + DAY_MS]))
+  const a = fixture.consumer('a')
   assert.deepEqual((await a.fetch()).acquired, ['0-0 x1'])
   await a.acknowledge([0, 0, RELEASE])
-  const { partition } = world.fixture
+  const { partition } = fixture.source
   const read = partition.reads.read.bind(partition.reads)
   partition.reads.read = ({ offset, ...asked }, reader) => read({ offset: Math.max(offset, 1), ...asked }, reader)
-  await world.produce(batchOf([null]))
+  await fixture.produce(batchOf([null]))
   assert.deepEqual((await a.fetch()).acquired, ['2-2 x1'])
   await a.acknowledge([2, 2, ACCEPT])
-  assert.equal(world.states.of(ID)!.startOffset, 1)
+  assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
 test('a header that names no time delays nothing', async () => {
-  const world = await ShareWorld.open({ group: GROUP })
-  const nowMs = world.time.wallMs()
+  const fixture = await ShareFixture.open({ group: GROUP })
+  const nowMs = fixture.time.wallMs()
   const wrong = ['', 'soon', '-5', '1e15', `${nowMs + 5000},5`, `${(nowMs + 5000) * 1000}`, `${2 ** 70}`]
-  await world.produce(batchOf([...wrong, null]), batchOf([` ${nowMs + 5000}\n`]))
-  assert.deepEqual((await world.consumer('a').fetch()).acquired, ['0-7 x1'])
+  await fixture.produce(batchOf([...wrong, null]), batchOf([` ${nowMs + 5000}\n`]))
+  assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['0-7 x1'])
 })
 
 test('without a delay a record comes at once, also if the clock of its producer runs ahead', async () => {
-  const world = await ShareWorld.open({ group: GROUP })
-  await world.produce({ count: 1, timestampsMs: [world.time.wallMs() + DAY_MS / 48] })
-  assert.deepEqual((await world.consumer('a').fetch()).acquired, ['0-0 x1'])
+  const fixture = await ShareFixture.open({ group: GROUP })
+  await fixture.produce({ count: 1, timestampsMs: [fixture.time.wallMs() + DAY_MS / 48] })
+  assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['0-0 x1'])
 })
 
 test("all records of a topic can be delayed, a record's own time counts first, and a new setting at once", async () => {
-  const world = await ShareWorld.open({ group: GROUP, topic: { 'share.delivery.delay.ms': '60000' } })
-  const nowMs = world.time.wallMs()
-  const a = world.consumer('a')
-  await world.produce({ count: 2, timestampsMs: [nowMs - 60_000, nowMs] }, batchOf([0, nowMs + 1000]))
+  const fixture = await ShareFixture.open({ group: GROUP, topic: { 'share.delivery.delay.ms': '60000' } })
+  const nowMs = fixture.time.wallMs()
+  const a = fixture.consumer('a')
+  await fixture.produce({ count: 2, timestampsMs: [nowMs - 60_000, nowMs] }, batchOf([0, nowMs + 1000]))
   assert.deepEqual((await a.fetch()).acquired, ['0-0 x1', '2-2 x1'])
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.deepEqual((await a.fetch()).acquired, ['3-3 x1'])
-  world.configure('share.delivery.delay.ms', '0')
+  fixture.configure('share.delivery.delay.ms', '0')
   assert.deepEqual((await a.fetch()).acquired, ['1-1 x1'])
 })
 
 test('a queue whose first 100,000 records are due tomorrow delivers what is due today, also after a change of the leader', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1], leaderEpoch: 1 }
-  const world = await ShareWorld.open({ group: GROUP, image })
-  const dueMs = world.time.wallMs() + DAY_MS
+  const fixture = await ShareFixture.open({ group: GROUP, image })
+  const dueMs = fixture.time.wallMs() + DAY_MS
   for (let i = 0; i < 100; i++)
-    await world.produce(batchOf(Array.from({ length: 1000 }, (_, j) => dueMs + i * 1000 + j)))
-  const a = world.consumer('a')
+    await fixture.produce(batchOf(Array.from({ length: 1000 }, (_, j) => dueMs + i * 1000 + j)))
+  const a = fixture.consumer('a')
   for (let i = 0; i < 10; i++) {
-    await world.produce({ count: 500 })
+    await fixture.produce({ count: 500 })
     const first = 100_000 + i * 500
     assert.deepEqual((await a.fetch()).acquired, [`${first}-${first + 499} x1`])
     await a.acknowledge([first, first + 499, ACCEPT])
   }
-  const { startOffset, batches } = world.states.of(ID)!
+  const { startOffset, batches } = fixture.states.of(ID)!
   assert.deepEqual([startOffset, batches.length <= 5000], [0, true])
   // Another broker has led in between.
-  await world.publish({ ...image, leaderEpoch: 4 })
-  await world.produce({ count: 1 })
-  const b = world.consumer('b')
+  await fixture.publish({ ...image, leaderEpoch: 4 })
+  await fixture.produce({ count: 1 })
+  const b = fixture.consumer('b')
   assert.deepEqual((await b.fetch({ maxWaitMs: 1000 })).acquired, ['105000-105000 x1'])
   await b.acknowledge([105_000, 105_000, ACCEPT])
-  await world.time.run(DAY_MS)
+  await fixture.time.run(DAY_MS)
   assert.deepEqual((await b.fetch({ maxRecords: 10 })).acquired, ['0-0 x1'])
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.deepEqual((await b.fetch()).acquired, ['1-999 x1'])
 })
 
 test('a clock that is set is noticed, and a record that was released does not wait twice', async () => {
-  const world = await ShareWorld.open({ group: GROUP })
-  const { time } = world
-  await world.produce(batchOf([time.wallMs() + DAY_MS]))
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: GROUP })
+  const { time } = fixture
+  await fixture.produce(batchOf([time.wallMs() + DAY_MS]))
+  const a = fixture.consumer('a')
   const waiting = a.send({ maxWaitMs: 200_000 })
   await time.run(100_000)
   time.jumpWall(DAY_MS)

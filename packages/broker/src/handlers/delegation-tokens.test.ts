@@ -12,8 +12,7 @@ import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
 import { ScramClient, type ScramMechanism } from '@ottla/protocol/sasl'
 import { call } from '../testing/admin-fixture.ts'
-import { NOW_MS, type Settings, StillWorld } from '../testing/broker-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { BrokerFixture, brokerConfig, NOW_MS, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { describeDelegationToken } from './41-describe-delegation-token.ts'
 
@@ -22,8 +21,8 @@ const ACLS = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': 'User:root',
 }
-const startWorld = (more: Settings = {}) =>
-  StillWorld.start({
+const startFixture = (more: Settings = {}) =>
+  BrokerFixture.start({
     settings: {
       'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
       'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256,SCRAM-SHA-512',
@@ -35,8 +34,8 @@ const startWorld = (more: Settings = {}) =>
     },
   })
 
-async function connect(world: StillWorld, user: string): Promise<RawClient> {
-  const client = await world.connect()
+async function connect(fixture: BrokerFixture, user: string): Promise<RawClient> {
+  const client = await fixture.connect()
   await client.ask(SaslHandshake, 1, { mechanism: 'PLAIN' })
   const { errorCode } = await client.ask(SaslAuthenticate, 2, { authBytes: Buffer.from(`\0${user}\0${user[0]}`) })
   assert.equal(errorCode, 0)
@@ -49,13 +48,13 @@ interface Token {
 }
 
 /** Null if the broker refuses the token. */
-async function logInBy(world: StillWorld, token: Token, mechanism: ScramMechanism = 'SCRAM-SHA-256') {
-  const client = await world.connect()
+async function logInBy(fixture: BrokerFixture, token: Token, mechanism: ScramMechanism = 'SCRAM-SHA-256') {
+  const client = await fixture.connect()
   const login = { username: token.tokenId, password: token.hmac.toString('base64'), nonce: 'n', tokenauth: true }
   const scram = new ScramClient(mechanism, login)
   await client.ask(SaslHandshake, 1, { mechanism })
   client.send(SaslAuthenticate, 2, { authBytes: Buffer.from(scram.first()) })
-  await world.time.run(100)
+  await fixture.time.run(100)
   const first = (await client.receive(SaslAuthenticate, 2))!
   if (first.errorCode !== 0) return null
   const authBytes = Buffer.from(scram.final(first.authBytes.toString()))
@@ -84,8 +83,8 @@ const describe = async (client: RawClient, owners: string[] | null = null) => {
 }
 
 test('the owner of a token is logged in with it until it expires, and cannot create tokens then', async () => {
-  await using world = await startWorld()
-  const ann = await connect(world, 'ann')
+  await using fixture = await startFixture()
+  const ann = await connect(fixture, 'ann')
   const token = await create(ann)
   const { tokenRequesterPrincipalName, principalName, issueTimestampMs, expiryTimestampMs, maxTimestampMs } = token
   assert.deepEqual([errorName(token.errorCode), principalName, tokenRequesterPrincipalName], ['NONE', 'ann', 'ann'])
@@ -94,58 +93,66 @@ test('the owner of a token is logged in with it until it expires, and cannot cre
     [DAY_MS, 7 * DAY_MS, true],
   )
   for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
-    const { client, sessionMs } = (await logInBy(world, token, mechanism))!
+    const { client, sessionMs } = (await logInBy(fixture, token, mechanism))!
     assert.ok(sessionMs > DAY_MS - 1000 && sessionMs < DAY_MS, `${sessionMs}`)
     assert.equal((await client.ask(Metadata, 4, { topics: [] })).brokers.length, 1)
     assert.equal(errorName((await create(client)).errorCode), 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')
     assert.equal(await describe(client), 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')
   }
-  assert.equal(await logInBy(world, { ...token, tokenId: 'another' }), null)
+  assert.equal(await logInBy(fixture, { ...token, tokenId: 'another' }), null)
   assert.doesNotMatch(
-    JSON.stringify([...world.content.entries]),
+    JSON.stringify([...fixture.content.entries]),
     new RegExp(token.hmac.toString('base64').slice(0, 20)),
   )
 })
 
 test('the owner and the renewers of a token change when it expires', async () => {
-  await using world = await startWorld()
-  const [ann, bob, root] = [await connect(world, 'ann'), await connect(world, 'bob'), await connect(world, 'root')]
+  await using fixture = await startFixture()
+  const [ann, bob, root] = [
+    await connect(fixture, 'ann'),
+    await connect(fixture, 'bob'),
+    await connect(fixture, 'root'),
+  ]
   const token = await create(ann, { renewers: [renewer('bob')], maxLifetimeMs: 3 * DAY_MS })
   const start = token.issueTimestampMs
-  await world.time.run(600_000)
+  await fixture.time.run(600_000)
   assert.deepEqual(await renew(root, token), ['DELEGATION_TOKEN_OWNER_MISMATCH', 0])
   assert.deepEqual(await renew(bob, { ...token, hmac: Buffer.from('x') }), ['DELEGATION_TOKEN_NOT_FOUND', 0])
-  const now = world.time.wallMs()
+  const now = fixture.time.wallMs()
   assert.deepEqual(await renew(bob, token), ['NONE', now + DAY_MS])
   assert.deepEqual(await renew(ann, token, 5000), ['NONE', now + 5000])
   assert.deepEqual(await expire(ann, token, 9 * DAY_MS), ['NONE', start + 3 * DAY_MS])
   assert.deepEqual(await expire(root, token, -1), ['DELEGATION_TOKEN_OWNER_MISMATCH', 0])
   assert.deepEqual(await expire(bob, token, -1), ['NONE', now])
   assert.deepEqual(await expire(bob, token, -1), ['DELEGATION_TOKEN_NOT_FOUND', 0])
-  assert.equal(await logInBy(world, token), null)
+  assert.equal(await logInBy(fixture, token), null)
 })
 
 test('an expired token cannot be renewed, and the controller removes it', async () => {
   const checkMs = 3_600_000
-  await using world = await startWorld({ 'delegation.token.expiry.time.ms': '1000' })
-  const ann = await connect(world, 'ann')
+  await using fixture = await startFixture({ 'delegation.token.expiry.time.ms': '1000' })
+  const ann = await connect(fixture, 'ann')
   const token = await create(ann)
-  await world.time.run(1001)
+  await fixture.time.run(1001)
   assert.deepEqual(await renew(ann, token), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await expire(ann, token, 5), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await describe(ann), [token.tokenId])
   // As in Kafka, it still logs in, but its session has ended.
-  const late = (await logInBy(world, token))!
+  const late = (await logInBy(fixture, token))!
   assert.equal(late.sessionMs, 0)
-  await world.time.run(1)
+  await fixture.time.run(1)
   assert.equal(await late.client.call(Metadata, 4, { topics: [] }), null)
-  await world.time.run(checkMs)
-  assert.deepEqual(await describe(await connect(world, 'ann')), [])
+  await fixture.time.run(checkMs)
+  assert.deepEqual(await describe(await connect(fixture, 'ann')), [])
 })
 
 test('access control lists decide who creates and sees the tokens of others', async () => {
-  await using world = await startWorld(ACLS)
-  const [ann, bob, root] = [await connect(world, 'ann'), await connect(world, 'bob'), await connect(world, 'root')]
+  await using fixture = await startFixture(ACLS)
+  const [ann, bob, root] = [
+    await connect(fixture, 'ann'),
+    await connect(fixture, 'bob'),
+    await connect(fixture, 'root'),
+  ]
   const forAnn = { ownerPrincipalType: 'User', ownerPrincipalName: 'ann' }
   const refused = await create(bob, forAnn)
   assert.deepEqual(
@@ -164,12 +171,12 @@ test('access control lists decide who creates and sees the tokens of others', as
 })
 
 test('without a secret key, or a login, there are no tokens', async () => {
-  await using world = await startWorld({ 'delegation.token.secret.key': '' })
-  const ann = await connect(world, 'ann')
+  await using fixture = await startFixture({ 'delegation.token.secret.key': '' })
+  const ann = await connect(fixture, 'ann')
   const { errorCode, issueTimestampMs } = await create(ann)
   assert.deepEqual([errorName(errorCode), issueTimestampMs], ['DELEGATION_TOKEN_AUTH_DISABLED', 0])
   assert.equal(await describe(ann), 'DELEGATION_TOKEN_AUTH_DISABLED')
-  await using open = await StillWorld.start({ settings: { 'delegation.token.secret.key': 'hush' } })
+  await using open = await BrokerFixture.start({ settings: { 'delegation.token.secret.key': 'hush' } })
   const nobody = await open.connect()
   assert.equal(errorName((await create(nobody)).errorCode), 'DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')
   assert.deepEqual(await renew(nobody, { tokenId: '', hmac: Buffer.alloc(1) }), [

@@ -5,7 +5,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import { loadedApis } from '../testing/loaded-apis.ts'
 import { minimalRequest } from '../testing/minimal-requests.ts'
 import type { RawClient } from '../testing/raw-client.ts'
@@ -27,18 +27,18 @@ async function allow(admin: RawClient, host: string, types: readonly number[]): 
 }
 
 /** A broker with the topic `t`, the group `g` and the transactional id `x`. */
-async function guarded(allowed: readonly number[]): Promise<StillWorld> {
+async function guarded(allowed: readonly number[]): Promise<BrokerFixture> {
   const settings = { 'authorizer.class.name': AUTHORIZER, 'allow.everyone.if.no.acl.found': 'true' }
-  const world = await StillWorld.start({ settings })
-  const admin = await world.connect({ host: ADMIN_HOST })
-  await world.createTopic(admin, 't', { partitions: 2 })
+  const fixture = await BrokerFixture.start({ settings })
+  const admin = await fixture.connect({ host: ADMIN_HOST })
+  await fixture.createTopic(admin, 't', { partitions: 2 })
   await admin.ask(FindCoordinator, 4, { coordinatorKeys: ['g'] })
   const partitions = [{ partitionIndex: 0, committedOffset: 0, committedMetadata: null }]
   await admin.ask(OffsetCommit, 8, { groupId: 'g', memberId: '', topics: [{ name: 't', partitions }] })
   await admin.ask(InitProducerId, 4, { transactionalId: 'x', transactionTimeoutMs: 1000 })
   await allow(admin, ADMIN_HOST, [CLUSTER, TOPIC, GROUP, TRANSACTIONAL_ID, USER])
   await allow(admin, CLIENT_HOST, allowed)
-  return world
+  return fixture
 }
 
 /** The same with another name. */
@@ -53,11 +53,11 @@ function textOf(value: unknown): string {
   return JSON.stringify(value, (_, field) => (typeof field === 'bigint' ? `${field}` : field))
 }
 
-async function replyTo(world: StillWorld, api: AnyApi, version: number, request: RequestInputOf<AnyApi>) {
-  using client = await world.connect({ host: CLIENT_HOST })
+async function replyTo(fixture: BrokerFixture, api: AnyApi, version: number, request: RequestInputOf<AnyApi>) {
+  using client = await fixture.connect({ host: CLIENT_HOST })
   client.send(api, version, request)
   // A refusal may wait, as that of a login does.
-  await world.time.run(200)
+  await fixture.time.run(200)
   return client.ended ? null : await client.receive(api, version)
 }
 
@@ -67,7 +67,7 @@ for (const [kind, name, allowed] of [
   ['transactional id', 'x', [TOPIC, GROUP, USER]],
 ] as const) {
   test(`no API tells a client without rights whether a ${kind} exists`, async () => {
-    await using world = await guarded(allowed)
+    await using fixture = await guarded(allowed)
     let compared = 0
     for (const { api, versions } of await loadedApis()) {
       for (const version of new Set(versions)) {
@@ -76,7 +76,7 @@ for (const [kind, name, allowed] of [
         const there = kind === 'group' ? request : renamed(request, 'g', 'another')
         const missing = renamed(there, name, 'missing')
         if (textOf(missing) === textOf(there)) continue
-        const replies = [await replyTo(world, api, version, there), await replyTo(world, api, version, missing)]
+        const replies = [await replyTo(fixture, api, version, there), await replyTo(fixture, api, version, missing)]
         assert.equal(textOf(renamed(replies[0], name, 'missing')), textOf(replies[1]), `${api.name} ${version}`)
         compared++
       }

@@ -7,14 +7,14 @@ import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const REFUSED = 'THROTTLING_QUOTA_EXCEEDED'
 
 /** A partition a second: 11 at once. */
-async function limited(world: StillWorld): Promise<RawClient> {
-  const client = await world.connect({ clientId: 'c' })
+async function limited(fixture: BrokerFixture): Promise<RawClient> {
+  const client = await fixture.connect({ clientId: 'c' })
   const ops = [{ key: 'controller_mutation_rate', value: 1, remove: false }]
   const entries = [{ entity: [{ entityType: 'client-id', entityName: 'c' }], ops }]
   const answer = await client.ask(AlterClientQuotas, 1, { entries, validateOnly: false })
@@ -44,8 +44,8 @@ function about(ms: number, expectedMs: number): void {
 }
 
 test('topics beyond the quota are refused one by one, and the client pauses', async () => {
-  await using world = await StillWorld.start()
-  const client = await limited(world)
+  await using fixture = await BrokerFixture.start()
+  const client = await limited(fixture)
   const { errors, throttleTimeMs } = await create(client, [
     ['a', 16],
     ['a/b', 1],
@@ -55,18 +55,18 @@ test('topics beyond the quota are refused one by one, and the client pauses', as
   about(throttleTimeMs, 5000)
 
   client.send(ApiVersions, 3, { clientSoftwareName: 'c', clientSoftwareVersion: '1' })
-  await world.time.run(throttleTimeMs - 100)
+  await fixture.time.run(throttleTimeMs - 100)
   assert.equal(client.takeFrame(), null, 'the broker reads nothing from it')
-  const other = await world.connect({ clientId: 'other' })
+  const other = await fixture.connect({ clientId: 'other' })
   assert.deepEqual(await create(other, [['c', 50]]), { errors: ['NONE'], throttleTimeMs: 0 }, 'others notice nothing')
-  await world.time.run(200)
+  await fixture.time.run(200)
   assert.notEqual(client.takeFrame(), null)
   assert.deepEqual((await create(client, [['b', 1]])).errors, ['NONE'])
 })
 
 test('a client of an older version gets its topics, and pauses afterwards', async () => {
-  await using world = await StillWorld.start()
-  const client = await limited(world)
+  await using fixture = await BrokerFixture.start()
+  const client = await limited(fixture)
   assert.deepEqual(await create(client, [['a', 11]], { version: 5 }), { errors: ['NONE'], throttleTimeMs: 0 })
   const { errors, throttleTimeMs } = await create(client, [['b', 3]], { version: 5 })
   assert.deepEqual(errors, ['NONE'])
@@ -74,16 +74,16 @@ test('a client of an older version gets its topics, and pauses afterwards', asyn
 })
 
 test('a request that only validates counts too', async () => {
-  await using world = await StillWorld.start()
-  const client = await limited(world)
+  await using fixture = await BrokerFixture.start()
+  const client = await limited(fixture)
   assert.deepEqual((await create(client, [['a', 20]], { validateOnly: true })).errors, ['NONE'])
   assert.deepEqual((await create(client, [['a', 1]])).errors, [REFUSED])
 })
 
 test('deleted and added partitions count, and refusals for other reasons do not', async () => {
-  await using world = await StillWorld.start()
-  const client = await limited(world)
-  const admin = await world.connect({ clientId: 'admin' })
+  await using fixture = await BrokerFixture.start()
+  const client = await limited(fixture)
+  const admin = await fixture.connect({ clientId: 'admin' })
   await create(admin, [
     ['a', 5],
     ['b', 5],
@@ -105,19 +105,19 @@ test('deleted and added partitions count, and refusals for other reasons do not'
   assert.equal(await grow(13), 'NONE')
   assert.equal(await remove('b'), 'NONE')
   assert.equal(await remove('a'), REFUSED)
-  await world.time.run(3000)
+  await fixture.time.run(3000)
   assert.equal(await grow(14), 'NONE')
 })
 
 test('a topic that a client only asks for is not created beyond the quota', async () => {
-  await using world = await StillWorld.start()
-  const client = await limited(world)
+  await using fixture = await BrokerFixture.start()
+  const client = await limited(fixture)
   await create(client, [['a', 12]])
   const asked = async () => {
     const answer = await client.ask(Metadata, 12, { topics: [{ name: 'b' }], allowAutoTopicCreation: true })
     return [errorName(answer.topics[0]!.errorCode), answer.throttleTimeMs]
   }
   assert.deepEqual(await asked(), ['UNKNOWN_TOPIC_OR_PARTITION', 0])
-  await world.time.run(1100)
+  await fixture.time.run(1100)
   assert.deepEqual(await asked(), ['NONE', 0])
 })

@@ -6,7 +6,7 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { ScramClient, saltedPassword } from '@ottla/protocol/sasl'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const SALT = Buffer.from('salt')
@@ -38,15 +38,15 @@ async function described(client: RawClient, ...users: string[]) {
 }
 
 test('a credential without a key is refused: anybody could log in with it', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const outcomes = await alter(client, [{ ...upsertion('ann'), saltedPassword: Buffer.alloc(0) }])
   assert.deepEqual(outcomes, ['ann UNACCEPTABLE_CREDENTIAL'])
 })
 
 test('each user of a request has its own outcome', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   const good = [upsertion('ann'), upsertion('bob', { mechanism: SHA_512, iterations: 16_384 })]
   const bad = [upsertion(''), upsertion('c', { mechanism: 3 }), upsertion('d', { iterations: 4095 })]
   const more = [upsertion('e', { iterations: 16_385 }), upsertion('f'), upsertion('f', { mechanism: SHA_512 })]
@@ -73,7 +73,7 @@ test('users log in with the password that was set last, also after a restart', a
     'sasl.enabled.mechanisms': 'SCRAM-SHA-256,PLAIN',
     'listener.name.plaintext.plain.sasl.jaas.config': 'PlainLoginModule required user_admin="x";',
   }
-  const first = await StillWorld.start({ settings })
+  const first = await BrokerFixture.start({ settings })
   const admin = await first.connect()
   await admin.ask(SaslHandshake, 1, { mechanism: 'PLAIN' })
   await admin.ask(SaslAuthenticate, 2, { authBytes: Buffer.from('\0admin\0x') })

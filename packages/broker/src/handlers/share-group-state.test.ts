@@ -9,17 +9,17 @@ import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-
 import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
 import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
 import { call } from '../testing/admin-fixture.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { writeShareGroupState } from './85-write-share-group-state.ts'
 
 const BATCH = { firstOffset: 10, lastOffset: 12, deliveryState: 2, deliveryCount: 1 }
 
-/** A world with a topic of two partitions, whose coordinators of share partitions are found. */
+/** A fixture with a topic of two partitions, whose coordinators of share partitions are found. */
 async function started() {
-  const world = await StillWorld.start()
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't', { partitions: 2 })
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't', { partitions: 2 })
   const coordinatorKeys = [`g:${topicId}:0`, `g:${topicId}:1`]
   const { coordinators } = await client.ask(FindCoordinator, 6, { keyType: 2, coordinatorKeys })
   assert.deepEqual(
@@ -29,7 +29,7 @@ async function started() {
       [1, 0],
     ],
   )
-  return { world, client, topicId }
+  return { fixture, client, topicId }
 }
 
 /** The results of the two partitions, without the texts of errors. */
@@ -41,14 +41,14 @@ async function ask(client: RawClient, { api, topicId }: { api: AnyApi; topicId: 
 }
 
 test('a state is initialized, written, read and deleted, also by the broker that starts next', async () => {
-  const { world, client, topicId } = await started()
+  const { fixture, client, topicId } = await started()
   const both = (fields: object) =>
     [0, 1].map((partition) => ({ partition, errorMessage: null, ...fields, error: 'NONE' }))
   const start = { stateEpoch: 3, startOffset: 7 }
   assert.deepEqual(await ask(client, { api: InitializeShareGroupState, topicId }, start), both({}))
   const change = { stateEpoch: 3, leaderEpoch: 0, startOffset: 9, deliveryCompleteCount: 3, stateBatches: [BATCH] }
   assert.deepEqual(await ask(client, { api: WriteShareGroupState, topicId }, change), both({}))
-  await using later = await world.restart()
+  await using later = await fixture.restart()
   const next = await later.connect()
   const stored = {
     stateEpoch: 3,
@@ -67,8 +67,8 @@ test('a state is initialized, written, read and deleted, also by the broker that
 })
 
 test('a group without a name has no results', async () => {
-  const { world, client, topicId } = await started()
-  await using _ = world
+  const { fixture, client, topicId } = await started()
+  await using _ = fixture
   const topics = [{ topicId, partitions: [{ partition: 0 }] }]
   assert.deepEqual((await client.ask(DeleteShareGroupState, 0, { groupId: '', topics })).results, [])
 })

@@ -12,17 +12,17 @@ import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-g
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
-import { batchOf, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceRequest } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const GROUP = 'workers'
 
 async function started() {
-  const world = await StillWorld.start()
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't', { partitions: 2 })
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't', { partitions: 2 })
   await client.ask(FindCoordinator, 6, { coordinatorKeys: [GROUP] })
-  return { world, client, topicId }
+  return { fixture, client, topicId }
 }
 
 async function beat(client: RawClient, memberEpoch: number, subscribedTopicNames: string[] | null = null) {
@@ -54,8 +54,8 @@ async function alter(client: RawClient, startOffset: number) {
 }
 
 test('a member gets the partitions with its second heartbeat, and leaves a group that operators can see', async () => {
-  const { world, client, topicId } = await started()
-  await using _ = world
+  const { fixture, client, topicId } = await started()
+  await using _ = fixture
   assert.deepEqual((await beat(client, 0, ['t'])).assignment?.topicPartitions, [])
   const { memberEpoch, assignment } = await beat(client, 2)
   assert.deepEqual([memberEpoch, assignment?.topicPartitions], [3, [{ topicId, partitions: [0, 1] }]])
@@ -73,8 +73,8 @@ test('a member gets the partitions with its second heartbeat, and leaves a group
 })
 
 test('an operator sets, sees and deletes the offsets of a group without members', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   await client.ask(Produce, 12, produceRequest(batchOf({ records: [{}, {}, {}] }), { partition: 1 }))
   assert.deepEqual(await alter(client, 1), ['NONE', 'NONE', 'UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_OR_PARTITION'])
   assert.deepEqual(await offsets(client), ['t 1/2'])
@@ -97,8 +97,8 @@ test('an operator sets, sees and deletes the offsets of a group without members'
 })
 
 test('a deleted group leaves no state behind', async () => {
-  const { world, client, topicId } = await started()
-  await using _ = world
+  const { fixture, client, topicId } = await started()
+  await using _ = fixture
   await alter(client, 1)
   const remove = async () => (await client.ask(DeleteGroups, 2, { groupsNames: [GROUP] })).results[0]!.errorCode
   assert.deepEqual([errorName(await remove()), errorName(await remove())], ['NONE', 'GROUP_ID_NOT_FOUND'])
@@ -108,8 +108,8 @@ test('a deleted group leaves no state behind', async () => {
 })
 
 test('a heartbeat that no member sends is refused', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   const errorOf = async (fields: object) => {
     const request = { groupId: GROUP, memberId: 'm', memberEpoch: 0, subscribedTopicNames: ['t'], ...fields }
     return errorName((await client.ask(ShareGroupHeartbeat, 1, request)).errorCode)

@@ -9,7 +9,7 @@ import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
 import { COUNTING, internalTopic, subtopology } from '../coordinator/group/testing/streams-fixture.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const GROUP = 'app'
@@ -19,11 +19,11 @@ const DELAY_MS = 3000
 type Beat = Partial<RequestInputOf<typeof StreamsGroupHeartbeat>>
 
 async function started() {
-  const world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 'in', { partitions: 2 })
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 'in', { partitions: 2 })
   await client.ask(FindCoordinator, 6, { coordinatorKeys: [GROUP] })
-  return { world, client }
+  return { fixture, client }
 }
 
 const NOTHING = { activeTasks: [], standbyTasks: [], warmupTasks: [] }
@@ -36,15 +36,15 @@ async function beat(client: RawClient, text: Beat) {
 }
 
 test('the internal topics of an application are created, and then its tasks are assigned', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   const joined = await beat(client, JOIN)
   assert.deepEqual(
     joined.status?.map(({ statusCode }) => statusCode),
     [5, 3],
   )
-  await world.time.settle()
-  await world.time.advance(DELAY_MS)
+  await fixture.time.settle()
+  await fixture.time.advance(DELAY_MS)
   const { activeTasks, status, memberEpoch } = await beat(client, { memberEpoch: joined.memberEpoch, ...NOTHING })
   assert.deepEqual(status, [])
   assert.deepEqual(activeTasks, [
@@ -61,8 +61,8 @@ test('the internal topics of an application are created, and then its tasks are 
 })
 
 test('a group that does not exist has no assignor', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   const { groups } = await client.ask(StreamsGroupDescribe, 1, {
     groupIds: ['none', ''],
     includeAuthorizedOperations: false,
@@ -77,23 +77,23 @@ test('a group that does not exist has no assignor', async () => {
 })
 
 test('an internal topic that cannot be created is told to the members', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   const topic = { ...internalTopic('log'), topicConfigs: [{ key: 'no.such.setting', value: '1' }] }
   const topology = {
     epoch: 0,
     subtopologies: [subtopology('0', { sourceTopics: ['in'], stateChangelogTopics: [topic] })],
   }
   await beat(client, { ...JOIN, topology })
-  await world.time.settle()
+  await fixture.time.settle()
   const { status } = await beat(client, {})
   assert.match(status!.at(-1)!.statusDetail, /Creation failed: log \(.*no\.such\.setting/)
 })
 
 test('a group with members keeps the offsets of its topics, and is listed; without members it can be deleted', async () => {
-  const { world, client } = await started()
-  await using _ = world
-  await world.createTopic(client, 'other', { partitions: 1 })
+  const { fixture, client } = await started()
+  await using _ = fixture
+  await fixture.createTopic(client, 'other', { partitions: 1 })
   await beat(client, JOIN)
   const listed = await client.ask(ListGroups, 5, { statesFilter: ['not_ready'], typesFilter: ['streams'] })
   assert.deepEqual(
@@ -114,8 +114,8 @@ test('a group with members keeps the offsets of its topics, and is listed; witho
 })
 
 test('a heartbeat that no member sends is refused', async () => {
-  const { world, client } = await started()
-  await using _ = world
+  const { fixture, client } = await started()
+  await using _ = fixture
   const errorOf = async (fields: Beat) => (await beat(client, { ...JOIN, ...fields })).error
   const withTopics = (fields: Parameters<typeof subtopology>[1], epoch = 0) => ({
     topology: { epoch, subtopologies: [subtopology('0', { sourceTopics: ['in'], ...fields })] },

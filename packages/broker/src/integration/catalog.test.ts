@@ -6,28 +6,28 @@ import { ObjectStoreError } from '@ottla/base/objects'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { type BucketAccess, listClusters, listTopics, readPartition, type StoredTopic } from '../bucket/bucket.ts'
-import { batchOf, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, produceOne } from '../testing/broker-fixture.ts'
 import { alterBrokers, alterTopic, openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 const TIERED = { 'remote.storage.enable': 'true' }
 const MINUTE_MS = 60_000
 
-function accessOf({ objects: store, time }: StillWorld): BucketAccess {
+function accessOf({ objects: store, time }: BrokerFixture): BucketAccess {
   return { store, clock: time, timers: time, random: seededRandom(3), signal: new AbortController().signal }
 }
 
-async function storedAfter(world: StillWorld, delayMs: number): Promise<StoredTopic[]> {
-  await world.time.run(delayMs)
-  const access = accessOf(world)
+async function storedAfter(fixture: BrokerFixture, delayMs: number): Promise<StoredTopic[]> {
+  await fixture.time.run(delayMs)
+  const access = accessOf(fixture)
   return await listTopics(access, (await listClusters(access))[0]!)
 }
 
 test('the descriptor of a topic without records follows its partitions, its settings and the defaults of the cluster', async () => {
   await using opened = await openTieredBroker()
-  const { world, client } = opened
-  await world.createTopic(client, 'plain')
+  const { fixture, client } = opened
+  await fixture.createTopic(client, 'plain')
   const shape = async () => {
-    return (await storedAfter(world, 3000)).map(({ state, descriptor }) => {
+    return (await storedAfter(fixture, 3000)).map(({ state, descriptor }) => {
       const { name, partitions, configs, defaults } = descriptor!
       return [name, state, partitions, configs['max.message.bytes'], defaults['retention.ms']]
     })
@@ -50,16 +50,16 @@ test('the descriptor says whether the default cleanup policy lets retention dele
   await using opened = await openTieredBroker()
   for (const [policy, stored] of Object.entries({ compact: '', 'compact,delete': 'delete', '': '' })) {
     assert.equal(await alterBrokers(opened.client, { 'log.cleanup.policy': policy }), '')
-    assert.equal((await storedAfter(opened.world, 3000))[0]!.descriptor!.defaults['cleanup.policy'], stored)
+    assert.equal((await storedAfter(opened.fixture, 3000))[0]!.descriptor!.defaults['cleanup.policy'], stored)
   }
 })
 
 test('the records of an idle tiered partition are uploaded after segment.ms', async () => {
   await using opened = await openTieredBroker({ configs: { 'segment.ms': `${MINUTE_MS}` } })
-  const { world, client } = opened
+  const { fixture, client } = opened
   const endsAfter = async (delayMs: number) => {
-    const [topic] = await storedAfter(world, delayMs)
-    const { manifest } = await readPartition(accessOf(world), { ...topic!, partition: 0 })
+    const [topic] = await storedAfter(fixture, delayMs)
+    const { manifest } = await readPartition(accessOf(fixture), { ...topic!, partition: 0 })
     return manifest?.segments.map(({ endOffset }) => endOffset) ?? []
   }
   await produceOne(client, batchOf())
@@ -70,43 +70,45 @@ test('the records of an idle tiered partition are uploaded after segment.ms', as
 
 test('a deleted topic is marked as removed although its objects cannot be deleted', async (t) => {
   await using opened = await openTieredBroker()
-  const { world, client } = opened
-  const [old] = await storedAfter(world, 3000)
-  t.mock.method(world.objects, 'delete', () => Promise.reject(new ObjectStoreError('No', 'denied')))
+  const { fixture, client } = opened
+  const [old] = await storedAfter(fixture, 3000)
+  t.mock.method(fixture.objects, 'delete', () => Promise.reject(new ObjectStoreError('No', 'denied')))
   await client.ask(DeleteTopics, 5, { topicNames: ['t'], timeoutMs: 1000 })
-  const topicId = await world.createTopic(client, 't', { configs: TIERED })
-  const states = (await storedAfter(world, 3000)).map((topic) => [topic.topicId, topic.state])
+  const topicId = await fixture.createTopic(client, 't', { configs: TIERED })
+  const states = (await storedAfter(fixture, 3000)).map((topic) => [topic.topicId, topic.state])
   assert.deepEqual(Object.fromEntries(states), { [old!.topicId]: 'removed', [topicId]: 'active' })
 })
 
 test('a descriptor is written after an outage, and again after its loss, but not while nothing changes', async (t) => {
   await using opened = await openTieredBroker({ settings: { 'remote.log.manager.task.interval.ms': '30000' } })
-  const { world, client } = opened
-  await world.time.run(3000)
-  const failing = t.mock.method(world.objects, 'put', () => Promise.reject(new ObjectStoreError('Down', 'unavailable')))
+  const { fixture, client } = opened
+  await fixture.time.run(3000)
+  const failing = t.mock.method(fixture.objects, 'put', () =>
+    Promise.reject(new ObjectStoreError('Down', 'unavailable')),
+  )
   await alterTopic(client, { 'retention.ms': '5' })
-  await world.time.run(3000)
+  await fixture.time.run(3000)
   failing.mock.restore()
-  const [topic] = await storedAfter(world, MINUTE_MS)
+  const [topic] = await storedAfter(fixture, MINUTE_MS)
   assert.equal(topic!.descriptor!.configs['retention.ms'], '5')
-  assert.deepEqual(await storedAfter(world, 61 * MINUTE_MS), [topic])
-  await world.objects.delete([`${topic!.clusterId}/${topic!.topicId}/topic.json`])
-  assert.equal((await storedAfter(world, 61 * MINUTE_MS))[0]!.descriptor!.name, 't')
+  assert.deepEqual(await storedAfter(fixture, 61 * MINUTE_MS), [topic])
+  await fixture.objects.delete([`${topic!.clusterId}/${topic!.topicId}/topic.json`])
+  assert.equal((await storedAfter(fixture, 61 * MINUTE_MS))[0]!.descriptor!.name, 't')
 })
 
 for (const restarts of [false, true]) {
   test(`a single diskless record is in a manifest within 12 minutes${restarts ? ', also after a restart' : ''}`, async () => {
     const { 'object.store': store, 'remote.log.storage.system.enable': enable } = TIERED_BROKER
-    const first = await StillWorld.start({
+    const first = await BrokerFixture.start({
       settings: { 'object.store': store!, 'remote.log.storage.system.enable': enable! },
     })
     await first.createTopic(await first.connect(), 't', { configs: { ...TIERED, 'diskless.enable': 'true' } })
     await first.time.run(45_000)
     assert.equal((await first.time.until(produceOne(await first.connect({ isPatient: true }), batchOf()))).errorCode, 0)
     await first.time.run(9 * MINUTE_MS)
-    await using world = restarts ? await first.restart() : first
-    const [topic] = await storedAfter(world, 3 * MINUTE_MS)
-    const { manifest } = await readPartition(accessOf(world), { ...topic!, partition: 0 })
+    await using fixture = restarts ? await first.restart() : first
+    const [topic] = await storedAfter(fixture, 3 * MINUTE_MS)
+    const { manifest } = await readPartition(accessOf(fixture), { ...topic!, partition: 0 })
     assert.equal(manifest?.segments.at(-1)?.endOffset, 1)
   })
 }

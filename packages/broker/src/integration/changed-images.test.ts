@@ -12,8 +12,8 @@ import { ConnectionRates } from '../network/connection-rates.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { AclAuthorizer } from '../security/acl-authorizer.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { ChangingMetadata } from '../testing/changing-metadata.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
 import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 
 const IMAGES = 600

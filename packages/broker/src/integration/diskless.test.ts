@@ -9,7 +9,7 @@ import { CACHE_PREFIX } from '@ottla/storage/diskless'
 import { verifyPath } from '@ottla/storage/inspection'
 import { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 import type { Partition } from '../partition/partition.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { alterBrokers, alterTopic, openTieredBroker, type TieredBroker } from '../testing/tiered-broker.ts'
 
@@ -17,16 +17,19 @@ function open(configs: Settings = {}, settings: Settings = {}): Promise<TieredBr
   return openTieredBroker({ configs: { 'diskless.enable': 'true', ...configs }, settings, isPatient: true })
 }
 
-async function produce({ world, client }: { world: StillWorld; client: RawClient }, values: string[]): Promise<void> {
+async function produce(
+  { fixture, client }: { fixture: BrokerFixture; client: RawClient },
+  values: string[],
+): Promise<void> {
   const records = values.map((value, at) => ({ value, timestampMs: NOW_MS + at }))
-  const reply = await world.time.until(produceOne(client, batchOf({ records })))
+  const reply = await fixture.time.until(produceOne(client, batchOf({ records })))
   assert.equal(errorName(reply.errorCode), 'NONE')
 }
 
-async function readAll({ world, client }: { world: StillWorld; client: RawClient }): Promise<string[]> {
+async function readAll({ fixture, client }: { fixture: BrokerFixture; client: RawClient }): Promise<string[]> {
   const read: string[] = []
   for (let offset = 0; ; ) {
-    const reply = await world.time.until(fetchOne(client, { offset }))
+    const reply = await fixture.time.until(fetchOne(client, { offset }))
     assert.equal(errorName(reply.errorCode), 'NONE')
     const batches = [...batchesIn(reply.records ?? Buffer.alloc(0))]
     if (batches.length === 0) return read
@@ -41,25 +44,25 @@ async function readAll({ world, client }: { world: StillWorld; client: RawClient
   }
 }
 
-async function offsetAt({ world, client }: { world: StillWorld; client: RawClient }, timestamp: number) {
+async function offsetAt({ fixture, client }: { fixture: BrokerFixture; client: RawClient }, timestamp: number) {
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp, currentLeaderEpoch: -1 }] }]
   const asked = client.ask(ListOffsets, 11, { replicaId: -1, isolationLevel: 0, topics, timeoutMs: 1000 })
-  const { errorCode, offset } = (await world.time.until(asked)).topics[0]!.partitions[0]!
+  const { errorCode, offset } = (await fixture.time.until(asked)).topics[0]!.partitions[0]!
   return [errorName(errorCode), offset]
 }
 
-async function deleteShared({ objects }: StillWorld): Promise<void> {
+async function deleteShared({ objects }: BrokerFixture): Promise<void> {
   await objects.delete((await objects.list('diskless/')).map(({ key }) => key))
 }
 
 test('the records are in the object store, the log has references, and clients notice nothing', async () => {
   await using opened = await open()
-  const { world } = opened
+  const { fixture } = opened
   await produce(opened, ['a'.repeat(5000), 'b'])
   await produce(opened, ['c'])
-  const [partition] = [...world.broker.partitions()].filter(({ topicName }) => topicName === 't')
+  const [partition] = [...fixture.broker.partitions()].filter(({ topicName }) => topicName === 't')
   assert.ok(partition!.log.bytes < 300, `the log has ${partition!.log.bytes} bytes`)
-  const keys = (await world.objects.list('diskless/')).length
+  const keys = (await fixture.objects.list('diskless/')).length
   assert.equal(keys, 2)
   assert.deepEqual(await readAll(opened), ['a'.repeat(5000), 'b', 'c'])
   assert.deepEqual(await offsetAt(opened, NOW_MS + 1), ['NONE', 1])
@@ -68,22 +71,22 @@ test('the records are in the object store, the log has references, and clients n
 test('a restart finds all records again', async () => {
   const opened = await open()
   await produce(opened, ['a', 'b'])
-  await using world = await opened.world.restart()
-  const client = await world.connect({ isPatient: true })
-  await produce({ world, client }, ['c'])
-  assert.deepEqual(await readAll({ world, client }), ['a', 'b', 'c'])
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect({ isPatient: true })
+  await produce({ fixture, client }, ['c'])
+  assert.deepEqual(await readAll({ fixture, client }), ['a', 'b', 'c'])
 })
 
 test('after a while the records are in ordinary segments of tiered storage, and the references are gone', async () => {
   await using opened = await open({ 'internal.segment.bytes': '2000' })
-  const { world } = opened
+  const { fixture } = opened
   const values = Array.from({ length: 30 }, (_, at) => `${at}`.padEnd(300, '.'))
   for (const value of values) await produce(opened, [value])
-  const [partition] = [...world.broker.partitions()].filter(({ topicName }) => topicName === 't')
-  await world.time.run(700_000)
+  const [partition] = [...fixture.broker.partitions()].filter(({ topicName }) => topicName === 't')
+  await fixture.time.run(700_000)
   assert.equal(partition!.log.logStartOffset, 30)
   assert.deepEqual(await readAll(opened), values)
-  const copied = (await world.objects.list('')).filter(({ key }) => key.endsWith('.segment'))
+  const copied = (await fixture.objects.list('')).filter(({ key }) => key.endsWith('.segment'))
   assert.ok(copied.length > 3 && copied.every(({ size }) => size < 2500), JSON.stringify(copied))
   await produce(opened, ['last'])
   assert.deepEqual(await readAll(opened), [...values, 'last'])
@@ -91,7 +94,7 @@ test('after a while the records are in ordinary segments of tiered storage, and 
 
 test('a disk that has changed what the broker keeps of the records does not change the records', async () => {
   await using opened = await open()
-  const { disk, time, broker } = opened.world
+  const { disk, time, broker } = opened.fixture
   await produce(opened, ['a'.repeat(5000)])
   const [{ log }] = [...broker.partitions()].filter(({ topicName }) => topicName === 't') as [Partition]
   const directory = log.directory.slice(0, log.directory.lastIndexOf('/'))
@@ -106,18 +109,18 @@ test('a disk that has changed what the broker keeps of the records does not chan
 test('shared objects are deleted when no log needs them, and those from before a restart after a quarantine', async () => {
   const opened = await open({ 'retention.ms': '-1' })
   await produce(opened, ['a'])
-  await using world = await opened.world.restart()
-  const client = await world.connect({ isPatient: true })
-  await produce({ world, client }, ['b'])
-  const count = async () => (await world.objects.list('diskless/')).length
-  await world.time.run(500_000)
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect({ isPatient: true })
+  await produce({ fixture, client }, ['b'])
+  const count = async () => (await fixture.objects.list('diskless/')).length
+  await fixture.time.run(500_000)
   assert.equal(await count(), 2)
-  await world.time.run(2_000_000)
+  await fixture.time.run(2_000_000)
   assert.equal(await count(), 1)
-  world.time.jumpWall(QUARANTINE_MS)
-  await world.time.run(700_000)
+  fixture.time.jumpWall(QUARANTINE_MS)
+  await fixture.time.run(700_000)
   assert.equal(await count(), 0)
-  assert.deepEqual(await readAll({ world, client }), ['a', 'b'])
+  assert.deepEqual(await readAll({ fixture, client }), ['a', 'b'])
 })
 
 test('references to deleted objects are no harm where tiered storage has the records', async () => {
@@ -125,12 +128,12 @@ test('references to deleted objects are no harm where tiered storage has the rec
   const opened = await open({}, { 'log.retention.check.interval.ms': '100000000' })
   await produce(opened, ['a', 'b'])
   await produce(opened, ['c'])
-  await opened.world.time.run(700_000)
-  const [partition] = [...opened.world.broker.partitions()].filter(({ topicName }) => topicName === 't')
+  await opened.fixture.time.run(700_000)
+  const [partition] = [...opened.fixture.broker.partitions()].filter(({ topicName }) => topicName === 't')
   assert.equal(partition!.log.logStartOffset, 0)
-  await deleteShared(opened.world)
-  await using world = await opened.world.restart()
-  const again = { world, client: await world.connect({ isPatient: true }) }
+  await deleteShared(opened.fixture)
+  await using fixture = await opened.fixture.restart()
+  const again = { fixture, client: await fixture.connect({ isPatient: true }) }
   assert.deepEqual(await readAll(again), ['a', 'b', 'c'])
   assert.deepEqual(await offsetAt(again, NOW_MS + 1), ['NONE', 1])
 })
@@ -138,10 +141,10 @@ test('references to deleted objects are no harm where tiered storage has the rec
 test('a reader of records that no object has gets an error, and the object store is not asked without end', async () => {
   const opened = await open()
   await produce(opened, ['a'])
-  await deleteShared(opened.world)
-  await using world = await opened.world.restart()
-  const client = await world.connect({ isPatient: true })
-  const reply = await world.time.until(fetchOne(client, { offset: 0 }))
+  await deleteShared(opened.fixture)
+  await using fixture = await opened.fixture.restart()
+  const client = await fixture.connect({ isPatient: true })
+  const reply = await fixture.time.until(fetchOne(client, { offset: 0 }))
   assert.equal(errorName(reply.errorCode), 'REPLICA_NOT_AVAILABLE')
 })
 
@@ -149,17 +152,17 @@ test('a reader gets on although its records are in more objects than it can wait
   const opened = await open({}, { 'diskless.cache.bytes': '0' })
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
-  await using world = await opened.world.restart()
-  const get = world.objects.get.bind(world.objects)
-  world.objects.get = async (...asked) => {
-    await world.time.sleep(30)
+  await using fixture = await opened.fixture.restart()
+  const get = fixture.objects.get.bind(fixture.objects)
+  fixture.objects.get = async (...asked) => {
+    await fixture.time.sleep(30)
     return await get(...asked)
   }
-  const client = await world.connect({ isPatient: true })
+  const client = await fixture.connect({ isPatient: true })
   const read: string[] = []
   for (let fetches = 0; read.length < values.length; fetches++) {
     assert.ok(fetches < 50, `${read.length} records after ${fetches} fetches`)
-    const reply = await world.time.until(fetchOne(client, { offset: read.length }))
+    const reply = await fixture.time.until(fetchOne(client, { offset: read.length }))
     for (const batch of batchesIn(reply.records ?? Buffer.alloc(0))) {
       for (const record of recordsOf(batch)) read.push(record.value!.toString())
     }
@@ -171,32 +174,32 @@ test('a partition whose records are in many objects is merged after a restart, a
   const opened = await open()
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
-  await using world = await opened.world.restart()
-  const get = world.objects.get.bind(world.objects)
-  world.objects.get = async (...asked) => {
-    if (asked[0].startsWith('diskless/')) await world.time.sleep(6000)
+  await using fixture = await opened.fixture.restart()
+  const get = fixture.objects.get.bind(fixture.objects)
+  fixture.objects.get = async (...asked) => {
+    if (asked[0].startsWith('diskless/')) await fixture.time.sleep(6000)
     return await get(...asked)
   }
-  await world.time.run(700_000)
-  assert.equal((await world.objects.list('')).filter(({ key }) => key.endsWith('.segment')).length, 1)
-  await deleteShared(world)
-  await world.time.run(10_000)
-  assert.deepEqual(await readAll({ world, client: await world.connect({ isPatient: true }) }), values)
+  await fixture.time.run(700_000)
+  assert.equal((await fixture.objects.list('')).filter(({ key }) => key.endsWith('.segment')).length, 1)
+  await deleteShared(fixture)
+  await fixture.time.run(10_000)
+  assert.deepEqual(await readAll({ fixture, client: await fixture.connect({ isPatient: true }) }), values)
 })
 
 test('a broker stops soon while the object store does not answer, and does not complain of it', async () => {
   const opened = await open()
   await produce(opened, ['a'])
-  const world = await opened.world.restart()
+  const fixture = await opened.fixture.restart()
   const never = () => new Promise(() => {})
-  Object.assign(world.objects, { put: never, get: never, list: never })
-  const client = await world.connect({ isPatient: true })
+  Object.assign(fixture.objects, { put: never, get: never, list: never })
+  const client = await fixture.connect({ isPatient: true })
   produceOne(client, batchOf()).catch(() => undefined)
-  await world.time.run(1000)
-  const beganMs = world.time.monotonicMs()
-  await world[Symbol.asyncDispose]()
-  assert.ok(world.time.monotonicMs() - beganMs < 10_000, `it took ${world.time.monotonicMs() - beganMs} ms`)
-  const messages = world.logger.lines.map(({ message }) => message)
+  await fixture.time.run(1000)
+  const beganMs = fixture.time.monotonicMs()
+  await fixture[Symbol.asyncDispose]()
+  assert.ok(fixture.time.monotonicMs() - beganMs < 10_000, `it took ${fixture.time.monotonicMs() - beganMs} ms`)
+  const messages = fixture.logger.lines.map(({ message }) => message)
   assert.deepEqual(
     messages.filter((message) => message.includes('trying again')),
     [],
@@ -207,10 +210,10 @@ test('the log of a diskless partition is whole for `ottla log verify`', async ()
   const opened = await open()
   await produce(opened, ['a', 'b'])
   await produce(opened, ['c'])
-  const { disk, broker } = opened.world
+  const { disk, broker } = opened.fixture
   const [partition] = [...broker.partitions()].filter(({ topicName }) => topicName === 't')
   const { directory } = partition!.log
-  await opened.world[Symbol.asyncDispose]()
+  await opened.fixture[Symbol.asyncDispose]()
   const found: unknown[] = []
   const verified = await verifyPath(directory, { disk, deep: true, report: (finding) => void found.push(finding) })
   assert.deepEqual([found, verified.batches], [[], 2])
@@ -219,11 +222,11 @@ test('the log of a diskless partition is whole for `ottla log verify`', async ()
 test('a batch whose producer sets the flag of references is an ordinary batch', async () => {
   for (const isDiskless of ['true', 'false']) {
     await using opened = await open({ 'diskless.enable': isDiskless })
-    const { world, client } = opened
+    const { fixture, client } = opened
     const batch = batchOf()
     batch.writeUInt16BE(batchAttributes(batch, 0) | 0x100, 21)
     sealCrc(batch, 0)
-    assert.equal(errorName((await world.time.until(produceOne(client, batch))).errorCode), 'NONE')
+    assert.equal(errorName((await fixture.time.until(produceOne(client, batch))).errorCode), 'NONE')
     assert.deepEqual(await readAll(opened), ['v'])
     assert.deepEqual(await offsetAt(opened, NOW_MS), ['NONE', 0])
   }
@@ -231,23 +234,23 @@ test('a batch whose producer sets the flag of references is an ordinary batch', 
 
 test('the second batch of a new producer does not take the place of the first, whose upload has failed', async () => {
   await using opened = await open()
-  const { world, client } = opened
-  const put = world.objects.put.bind(world.objects)
+  const { fixture, client } = opened
+  const put = fixture.objects.put.bind(fixture.objects)
   const batches = ['a', 'b'].map((value, baseSequence) =>
     batchOf({ records: [{ value }], producerId: 5, producerEpoch: 0, baseSequence }),
   )
   let uploads = 0
-  world.objects.put = (...asked) =>
+  fixture.objects.put = (...asked) =>
     uploads++ === 0 ? Promise.reject(new ObjectStoreError('busy', 'unavailable')) : put(...asked)
   const first = produceOne(client, batches[0]!)
-  await world.time.run(249)
-  const other = await world.connect({ isPatient: true })
-  await world.time.run(2)
+  await fixture.time.run(249)
+  const other = await fixture.connect({ isPatient: true })
+  await fixture.time.run(2)
   const second = produceOne(other, batches[1]!)
-  const errors = (await world.time.until(Promise.all([first, second]))).map(({ errorCode }) => errorName(errorCode))
+  const errors = (await fixture.time.until(Promise.all([first, second]))).map(({ errorCode }) => errorName(errorCode))
   assert.deepEqual(errors, ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER'])
   for (const batch of batches) {
-    assert.equal(errorName((await world.time.until(produceOne(client, batch))).errorCode), 'NONE')
+    assert.equal(errorName((await fixture.time.until(produceOne(client, batch))).errorCode), 'NONE')
   }
   assert.deepEqual(await readAll(opened), ['a', 'b'])
 })
@@ -255,7 +258,7 @@ test('the second batch of a new producer does not take the place of the first, w
 test('the limit of copying counts the records, not the references to them', async () => {
   const limit = { 'remote.log.manager.copy.max.bytes.per.second': '1000' }
   await using opened = await open({ 'internal.segment.bytes': '6000' }, limit)
-  const { time, objects } = opened.world
+  const { time, objects } = opened.fixture
   for (const value of ['a', 'b', 'c', 'd']) await produce(opened, [value.repeat(5000)])
   await time.run(700_000)
   const copied = (await objects.list('')).filter(({ key }) => key.endsWith('.segment'))
@@ -267,9 +270,9 @@ test('the limit of copying counts the records, not the references to them', asyn
 test('a broker names the cause at its start if the object store fails the probe', async () => {
   const opened = await open()
   const error = new ObjectStoreError('its store ignores If-Match', 'denied')
-  opened.world.objects.probe = () => Promise.reject(error)
-  await using world = await opened.world.restart()
-  const errors = world.logger.lines.filter(({ level }) => level === 'error')
+  opened.fixture.objects.probe = () => Promise.reject(error)
+  await using fixture = await opened.fixture.restart()
+  const errors = fixture.logger.lines.filter(({ level }) => level === 'error')
   assert.deepEqual(
     errors.map(({ fields }) => fields['error']),
     [error],
@@ -279,14 +282,14 @@ test('a broker names the cause at its start if the object store fails the probe'
 test('a broker without an object store says why it takes no records of a diskless topic', async () => {
   const opened = await open()
   await produce(opened, ['a'])
-  await opened.world[Symbol.asyncDispose]()
-  const { disk, time, content, network } = opened.world
-  await using world = await StillWorld.start({ disk, time, content, network })
-  const client = await world.connect({ isPatient: true })
-  const { errorCode, errorMessage } = await world.time.until(produceOne(client, batchOf()))
+  await opened.fixture[Symbol.asyncDispose]()
+  const { disk, time, content, network } = opened.fixture
+  await using fixture = await BrokerFixture.start({ disk, time, content, network })
+  const client = await fixture.connect({ isPatient: true })
+  const { errorCode, errorMessage } = await fixture.time.until(produceOne(client, batchOf()))
   assert.equal(errorName(errorCode), 'KAFKA_STORAGE_ERROR')
   assert.match(errorMessage!, /remote\.log\.storage\.system\.enable=true/)
-  assert.ok(world.logger.lines.some(({ message }) => message.includes(errorMessage!)))
+  assert.ok(fixture.logger.lines.some(({ message }) => message.includes(errorMessage!)))
 })
 
 test('whether a topic is diskless is fixed when it is created', async () => {
@@ -295,21 +298,21 @@ test('whether a topic is diskless is fixed when it is created', async () => {
     ['false', 'true'],
   ] as const) {
     await using opened = await open({ 'diskless.enable': first })
-    const { client, world } = opened
+    const { client, fixture } = opened
     const refusal = /^diskless\.enable is fixed when the topic is created: create another topic, and copy the records$/
-    assert.match(await world.time.until(alterTopic(client, { 'diskless.enable': other })), refusal)
-    const removed = await world.time.until(alterTopic(client, { 'diskless.enable': null }))
+    assert.match(await fixture.time.until(alterTopic(client, { 'diskless.enable': other })), refusal)
+    const removed = await fixture.time.until(alterTopic(client, { 'diskless.enable': null }))
     if (first === 'true') assert.match(removed, refusal)
     else assert.equal(removed, '')
     await produce(opened, ['a'])
-    assert.equal((await world.objects.list('diskless/')).length, first === 'true' ? 1 : 0)
+    assert.equal((await fixture.objects.list('diskless/')).length, first === 'true' ? 1 : 0)
   }
 })
 
 test('a diskless topic without a policy of its own stays diskless while log.cleanup.policy is compact', async () => {
   await using opened = await open()
   await produce(opened, ['first'])
-  assert.equal(await opened.world.time.until(alterBrokers(opened.client, { 'log.cleanup.policy': 'compact' })), '')
+  assert.equal(await opened.fixture.time.until(alterBrokers(opened.client, { 'log.cleanup.policy': 'compact' })), '')
   await produce(opened, ['second'])
   assert.deepEqual(await readAll(opened), ['first', 'second'])
 })

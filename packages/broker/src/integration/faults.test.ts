@@ -16,7 +16,7 @@ import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-
 import { batchesIn } from '@ottla/protocol/records'
 import { LOG_SUMMARIES_NAME } from '@ottla/storage'
 import { RETRY_MS_MAX } from '../partition/storage/offline-logs.ts'
-import { batchOf, fetchOne, fetchRequest, produceError, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, fetchRequest, produceError, produceOne } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const SEGMENT = '/data/t-0/00000000000000000000.log'
@@ -70,14 +70,14 @@ async function directoryError(client: RawClient): Promise<string> {
 }
 
 test('a failed log answers KAFKA_STORAGE_ERROR and has no leader, the others serve, and it comes back by itself', async () => {
-  await using world = await StillWorld.start({ settings: SETTINGS })
-  using client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2 })
+  await using fixture = await BrokerFixture.start({ settings: SETTINGS })
+  using client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2 })
   assert.equal((await produceOne(client, batchOf())).baseOffset, 0)
   client.send(Fetch, 12, fetchRequest({ offset: 1, maxWaitMs: 60_000 }))
-  await world.time.settle()
-  world.disk.failNext({ operation: 'write', path: SEGMENT, code: 'EIO' })
-  using other = await world.connect()
+  await fixture.time.settle()
+  fixture.disk.failNext({ operation: 'write', path: SEGMENT, code: 'EIO' })
+  using other = await fixture.connect()
   assert.equal(await produceError(other, batchOf()), 'KAFKA_STORAGE_ERROR')
   const parked = await client.receive(Fetch, 12)
   assert.equal(errorName(parked!.responses[0]!.partitions[0]!.errorCode), 'KAFKA_STORAGE_ERROR', 'who waits is told')
@@ -90,14 +90,14 @@ test('a failed log answers KAFKA_STORAGE_ERROR and has no leader, the others ser
     isrNodes: [broker],
   })
   assert.equal(await produceError(other, batchOf(), { partition: 1 }), 'NONE')
-  await world.time.run(RETRY_MS_MAX)
+  await fixture.time.run(RETRY_MS_MAX)
   assert.deepEqual(await shown(other), { error: 'NONE', leaderId: broker, offlineReplicas: [], isrNodes: [broker] })
   const { baseOffset } = await produceOne(other, batchOf())
   assert.equal((await fetchOne(other)).highWatermark, baseOffset + 1)
 })
 
 test('a log that cannot be opened at the start answers KAFKA_STORAGE_ERROR until it can, and the rest serves', async () => {
-  const before = await StillWorld.start({ settings: SETTINGS })
+  const before = await BrokerFixture.start({ settings: SETTINGS })
   {
     using client = await before.connect()
     await before.createTopic(client, 't', { partitions: 2 })
@@ -112,32 +112,32 @@ test('a log that cannot be opened at the start answers KAFKA_STORAGE_ERROR until
   // Without what was remembered of it at the stop: else its files are not looked at before they are used.
   const exists = before.disk.exists.bind(before.disk)
   before.disk.exists = (path) => !path.endsWith(LOG_SUMMARIES_NAME) && exists(path)
-  await using world = await before.restart()
-  using client = await world.connect()
+  await using fixture = await before.restart()
+  using client = await fixture.connect()
   assert.deepEqual(await answers(client), OFFLINE)
   assert.equal((await shown(client)).leaderId, -1)
   assert.equal((await fetchOne(client, { partition: 1 })).highWatermark, 1)
   before.disk.open = open
-  await world.time.run(RETRY_MS_MAX)
+  await fixture.time.run(RETRY_MS_MAX)
   assert.equal((await fetchOne(client)).highWatermark, 1)
   assert.equal((await shown(client)).error, 'NONE')
 })
 
 test('a full disk is told of its directory, and space that returns is used without a restart', async () => {
-  await using world = await StillWorld.start({ settings: SETTINGS })
-  using client = await world.connect()
-  await world.createTopic(client, 't')
-  await world.createTopic(client, 'u')
+  await using fixture = await BrokerFixture.start({ settings: SETTINGS })
+  using client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await fixture.createTopic(client, 'u')
   await produceOne(client, batchOf())
   assert.equal(await directoryError(client), 'NONE')
-  world.disk.capacityBytes = 0
+  fixture.disk.capacityBytes = 0
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
-  await world.time.run(RETRY_MS_MAX)
+  await fixture.time.run(RETRY_MS_MAX)
   assert.equal(await directoryError(client), 'KAFKA_STORAGE_ERROR')
   assert.equal(errorName((await fetchOne(client, { topic: 'u' })).errorCode), 'NONE', 'what did not fail is read')
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
-  world.disk.capacityBytes = Number.MAX_SAFE_INTEGER
-  await world.time.run(2 * RETRY_MS_MAX)
+  fixture.disk.capacityBytes = Number.MAX_SAFE_INTEGER
+  await fixture.time.run(2 * RETRY_MS_MAX)
   assert.equal(await directoryError(client), 'NONE')
   assert.equal(await produceError(client, batchOf()), 'NONE')
   const { records, highWatermark } = await fetchOne(client)
@@ -145,23 +145,23 @@ test('a full disk is told of its directory, and space that returns is used witho
 })
 
 test('a disk that was read-only for a while serves what it has meanwhile, and takes more afterwards', async () => {
-  await using world = await StillWorld.start({ settings: SETTINGS })
-  using client = await world.connect()
-  await world.createTopic(client, 't', { partitions: 2 })
+  await using fixture = await BrokerFixture.start({ settings: SETTINGS })
+  using client = await fixture.connect()
+  await fixture.createTopic(client, 't', { partitions: 2 })
   await produceOne(client, batchOf())
   await produceOne(client, batchOf(), { partition: 1 })
-  world.disk.readOnly = true
+  fixture.disk.readOnly = true
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
-  await world.time.run(5 * RETRY_MS_MAX)
+  await fixture.time.run(5 * RETRY_MS_MAX)
   assert.equal((await fetchOne(client, { partition: 1 })).highWatermark, 1)
-  world.disk.readOnly = false
-  await world.time.run(2 * RETRY_MS_MAX)
+  fixture.disk.readOnly = false
+  await fixture.time.run(2 * RETRY_MS_MAX)
   assert.equal(await produceError(client, batchOf()), 'NONE')
 })
 
 test('a coordinator whose log failed sends its groups away, and has them again when the log is back', async () => {
-  await using world = await StillWorld.start({ settings: { ...SETTINGS, 'offsets.topic.num.partitions': '1' } })
-  using client = await world.connect()
+  await using fixture = await BrokerFixture.start({ settings: { ...SETTINGS, 'offsets.topic.num.partitions': '1' } })
+  using client = await fixture.connect()
   const find = async () => {
     const reply = await client.ask(FindCoordinator, 3, { key: 'g', keyType: 0 })
     return errorName(reply.errorCode)
@@ -171,13 +171,13 @@ test('a coordinator whose log failed sends its groups away, and has them again w
     const reply = await client.ask(OffsetCommit, 8, { groupId: 'g', memberId: '', topics })
     return errorName(reply.topics[0]!.partitions[0]!.errorCode)
   }
-  await world.createTopic(client, 't')
+  await fixture.createTopic(client, 't')
   assert.deepEqual([await find(), await commit()], ['NONE', 'NONE'])
   const path = '/data/__consumer_offsets-0/00000000000000000000.log'
-  world.disk.failNext({ operation: 'write', path, code: 'EIO' })
+  fixture.disk.failNext({ operation: 'write', path, code: 'EIO' })
   assert.equal(await commit(), 'NOT_COORDINATOR')
   assert.equal(await find(), 'COORDINATOR_NOT_AVAILABLE')
-  await world.time.run(RETRY_MS_MAX)
+  await fixture.time.run(RETRY_MS_MAX)
   assert.equal(await find(), 'NONE')
   const asked = [{ groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }]
   const { groups } = await client.ask(OffsetFetch, 8, { groups: asked })

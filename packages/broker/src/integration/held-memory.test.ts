@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { usedBufferBytes } from '@ottla/base/testing/held-objects.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { batchOf, fetchRequest, produceOne, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchRequest, produceOne } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const MEBIBYTE = 1_048_576
@@ -41,18 +41,18 @@ function beginningOf(bytes: number, apiKey = 0): Buffer {
 
 for (const [what, act] of KINDS) {
   test(`a hundred clients that ${what} make the broker hold no more than its budgets`, async () => {
-    await using world = await StillWorld.start({ memoryBytes: MEMORY_BYTES })
-    const producer = await world.connect()
-    await world.createTopic(producer, 't')
+    await using fixture = await BrokerFixture.start({ memoryBytes: MEMORY_BYTES })
+    const producer = await fixture.connect()
+    await fixture.createTopic(producer, 't')
     const records = batchOf({ records: [{ value: Buffer.alloc(BATCH_BYTES) }] })
     for (let i = 0; i < BATCHES; i++) await produceOne(producer, records)
-    const clients = await Promise.all(Array.from({ length: CLIENTS }, () => world.connect()))
+    const clients = await Promise.all(Array.from({ length: CLIENTS }, () => fixture.connect()))
     const before = usedBufferBytes()
     for (const [index, client] of clients.entries()) {
       client.pause()
       act(client, index)
     }
-    await world.time.settle()
+    await fixture.time.settle()
     const held = usedBufferBytes() - before
     assert.ok(held <= HELD_BYTES_MAX, `${Math.round(held / MEBIBYTE)} MiB`)
     for (const client of clients) client[Symbol.dispose]()

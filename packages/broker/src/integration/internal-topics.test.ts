@@ -15,7 +15,7 @@ import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const SEEDS = 6
@@ -53,22 +53,22 @@ class Run {
   readonly #offsets = new Map<string, number>()
   /** The last epoch of each transactional id, by its producer's id. */
   readonly #producers = new Map<string, readonly [producerId: bigint | number, epoch: number]>()
-  #world: StillWorld
+  #fixture: BrokerFixture
   #client: RawClient
 
-  private constructor(seed: number, world: StillWorld, client: RawClient) {
+  private constructor(seed: number, fixture: BrokerFixture, client: RawClient) {
     this.#random = seededRandom(`internal topics ${seed}`)
-    this.#world = world
+    this.#fixture = fixture
     this.#client = client
   }
 
   static async start(seed: number): Promise<Run> {
-    const world = await StillWorld.start({ settings: SETTINGS })
-    const client = await world.connect()
-    await world.createTopic(client, 't')
+    const fixture = await BrokerFixture.start({ settings: SETTINGS })
+    const client = await fixture.connect()
+    await fixture.createTopic(client, 't')
     // This creates the internal topics.
     for (const keyType of [0, 1]) await client.ask(FindCoordinator, 4, { keyType, coordinatorKeys: ['a'] })
-    const run = new Run(seed, world, client)
+    const run = new Run(seed, fixture, client)
     await run.#commit()
     await run.#initProducer()
     return run
@@ -87,7 +87,7 @@ class Run {
     ]
     await this.#pick(steps)()
     // Retention and compaction have time for their work.
-    if (this.#random.below(3) === 0) await this.#world.time.run(CHECK_MS)
+    if (this.#random.below(3) === 0) await this.#fixture.time.run(CHECK_MS)
   }
 
   /** After a restart the state comes from the topics alone. */
@@ -98,7 +98,7 @@ class Run {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#world[Symbol.asyncDispose]()
+    await this.#fixture[Symbol.asyncDispose]()
   }
 
   #pick<T>(items: readonly T[]): T {
@@ -144,7 +144,7 @@ class Run {
         errorName(reply.errorCode),
       )
       if (!isLoading || tries === TRIES_MAX) return reply
-      await this.#world.time.run(100)
+      await this.#fixture.time.run(100)
     }
   }
 
@@ -183,8 +183,8 @@ class Run {
   }
 
   async #restart(): Promise<void> {
-    this.#world = await this.#world.restart()
-    this.#client = await this.#world.connect()
+    this.#fixture = await this.#fixture.restart()
+    this.#client = await this.#fixture.connect()
   }
 }
 

@@ -9,13 +9,13 @@ import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import {
+  BrokerFixture,
   batchOf,
   fetchOne,
   fetchRequest,
   NOW_MS,
   produceOne,
   type Settings,
-  StillWorld,
   type TestBatch,
 } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
@@ -28,10 +28,10 @@ const RESOURCE = { topic: 2, broker: 4 } as const
 
 async function open(configs: Settings = {}, settings: Settings = {}) {
   // The client of these tests is silent for days.
-  const world = await StillWorld.start({ settings: { 'connections.max.idle.ms': '-1', ...settings } })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { configs })
-  return { world, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1', ...settings } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { configs })
+  return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 function aged(ageMs: number, fields: TestBatch = {}): Buffer {
@@ -62,16 +62,16 @@ async function alter(client: RawClient, resource: { type: number; name: string }
 
 test('what retention deleted is out of range for who fetches it, and the log goes on behind it', async () => {
   await using opened = await open({ 'retention.ms': String(HOUR_MS) })
-  const { world, client } = opened
+  const { fixture, client } = opened
   const producer = { producerId: 7, producerEpoch: 0 }
   for (let i = 0; i < 3; i++) await produceOne(client, aged(2 * HOUR_MS, { ...producer, baseSequence: i }))
   // Waits for more than there is, at an offset that goes meanwhile.
-  const waiting = await world.connect()
+  const waiting = await fixture.connect()
   waiting.send(Fetch, 12, fetchRequest({ offset: 1, maxWaitMs: 60_000, minBytes: 100_000 }))
-  await world.time.run(FIRST_CHECK_MS)
+  await fixture.time.run(FIRST_CHECK_MS)
   assert.equal(await earliest(client), 3)
   assert.equal(errorName((await fetchOne(client, { offset: 2 })).errorCode), 'OFFSET_OUT_OF_RANGE')
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   const overtaken = await waiting.receive(Fetch, 12)
   assert.equal(errorName(overtaken!.responses[0]!.partitions[0]!.errorCode), 'OFFSET_OUT_OF_RANGE')
   const retry = await produceOne(client, aged(2 * HOUR_MS, { ...producer, baseSequence: 2 }))
@@ -89,8 +89,8 @@ test('what retention deleted is out of range for who fetches it, and the log goe
 test('the start of a log is where it was after a restart', async () => {
   const opened = await open({ 'retention.ms': String(HOUR_MS) })
   for (let i = 0; i < 3; i++) await produceOne(opened.client, aged(2 * HOUR_MS))
-  await opened.world.time.run(FIRST_CHECK_MS)
-  await using again = await opened.world.restart()
+  await opened.fixture.time.run(FIRST_CHECK_MS)
+  await using again = await opened.fixture.restart()
   const client = await again.connect()
   assert.equal(await earliest(client), 3)
   assert.equal((await produceOne(client, aged(0))).baseOffset, 3)
@@ -98,37 +98,37 @@ test('the start of a log is where it was after a restart', async () => {
 
 test('records that the broker stamps are as old as their arrival, whatever their producer says', async () => {
   await using opened = await open({ 'retention.ms': String(HOUR_MS), 'message.timestamp.type': 'LogAppendTime' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produceOne(client, aged(1000 * HOUR_MS))
-  await world.time.run(HOUR_MS)
+  await fixture.time.run(HOUR_MS)
   assert.equal(await earliest(client), 0)
-  await world.time.run(INTERVAL_MS)
+  await fixture.time.run(INTERVAL_MS)
   assert.equal(await earliest(client), 1)
 })
 
 test('settings altered while the broker runs are obeyed by the next check, the topic’s before the broker’s', async () => {
   await using opened = await open({}, { 'log.retention.check.interval.ms': '1000', 'log.retention.hours': '5' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produceOne(client, aged(4 * HOUR_MS))
-  await world.time.run(FIRST_CHECK_MS)
+  await fixture.time.run(FIRST_CHECK_MS)
   assert.equal(await earliest(client), 0)
   await alter(client, { type: RESOURCE.topic, name: 't' }, { 'retention.ms': String(6 * HOUR_MS) })
   await alter(client, { type: RESOURCE.broker, name: '' }, { 'log.retention.ms': '1000' })
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.equal(await earliest(client), 0)
   await alter(client, { type: RESOURCE.topic, name: 't' }, { 'retention.ms': String(3 * HOUR_MS) })
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.equal(await earliest(client), 1)
   await produceOne(client, aged(HOUR_MS))
   await alter(client, { type: RESOURCE.topic, name: 't' }, { 'cleanup.policy': 'compact', 'retention.ms': '1' })
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.equal(await earliest(client), 1, 'a compacted topic keeps its keys')
 })
 
 test('a deleted topic frees the disk when its delay is over, and its name can be used meanwhile', async () => {
   await using opened = await open({}, { 'log.segment.delete.delay.ms': '5000', 'log.journal': 'false' })
-  const { world, client } = opened
-  const usable = () => world.disk.space('./data').usableBytes
+  const { fixture, client } = opened
+  const usable = () => fixture.disk.space('./data').usableBytes
   const before = usable()
   for (let i = 0; i < 5; i++) await produceOne(client, batchOf({ records: [{ value: 'x'.repeat(10_000) }] }))
   const full = usable()
@@ -138,11 +138,11 @@ test('a deleted topic frees the disk when its delay is over, and its name can be
     timeoutMs: 1000,
   })
   assert.equal(responses[0]!.errorCode, 0)
-  await world.createTopic(client, 't')
+  await fixture.createTopic(client, 't')
   assert.equal((await produceOne(client, batchOf())).baseOffset, 0)
-  await world.time.run(4000)
+  await fixture.time.run(4000)
   assert.ok(usable() <= full)
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.ok(before - usable() < 10_000, `${before - usable()} bytes are not free`)
   assert.equal((await produceOne(client, batchOf())).baseOffset, 1)
 })

@@ -12,7 +12,7 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import { batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
 import { remoteMetrics } from '../metrics/remote-metrics.ts'
-import { batchOf, fetchOne, NOW_MS, produceOne, type Settings, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import {
   alterBrokers,
@@ -64,13 +64,13 @@ async function readAll(client: RawClient, from = 0): Promise<number[]> {
 
 test('closed segments go to the object store, leave the disk, and are read from there', async () => {
   await using opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(20_000)
+  await fixture.time.run(20_000)
   assert.deepEqual(await offsets(client), { '-1': 6, '-2': 0, '-3': 0, '-4': 5, '-5': 4, '-6': 5 })
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5])
-  assert.equal((await segments(world)).length, 5)
-  const told = remoteMetrics(world.broker.partitions())
+  assert.equal((await segments(fixture)).length, 5)
+  const told = remoteMetrics(fixture.broker.partitions())
   assert.match(told, /^ottla_remote_log_segments\{topic="t"\} 5$/m)
   assert.match(told, /^ottla_remote_requests_total\{topic="t",operation="copy"\} 5$/m)
   assert.match(told, /^ottla_remote_copy_lag_segments\{topic="t"\} 0$/m)
@@ -78,41 +78,41 @@ test('closed segments go to the object store, leave the disk, and are read from 
 
 test('a broker tells what the object store has of a partition, and why it has no more', async () => {
   await using opened = await open()
-  const { world, client } = opened
-  await world.createTopic(client, 'plain')
+  const { fixture, client } = opened
+  await fixture.createTopic(client, 'plain')
   await produce(client, 6)
   const ask = async (topic = 't') => (await client.ask(DescribeRemoteLogs, 0, { topic })).partitions[0]!
   for (const other of ['plain', 'missing']) assert.equal(await ask(other), undefined)
-  await world.time.run(20_000)
+  await fixture.time.run(20_000)
   const copied = await ask()
   assert.deepEqual([copied.partition, copied.waitingBytes, copied.error], [0, 0, null])
   assert.ok(copied.remoteBytes > 3000 && copied.localBytes < 1000, JSON.stringify(copied))
-  const put = world.objects.put
-  world.objects.put = async () => {
+  const put = fixture.objects.put
+  fixture.objects.put = async () => {
     throw new ObjectStoreError('There is no room', 'full')
   }
   await produce(client, 3)
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   const waiting = await ask()
   assert.deepEqual([waiting.remoteBytes, waiting.error], [copied.remoteBytes, 'There is no room'])
   assert.ok(waiting.waitingBytes > 1500)
-  world.objects.put = put
-  await world.time.run(5000)
+  fixture.objects.put = put
+  await fixture.time.run(5000)
   const { waitingBytes, error } = await ask()
   assert.deepEqual([waitingBytes, error], [0, null])
 })
 
-async function segments({ objects }: StillWorld): Promise<string[]> {
+async function segments({ objects }: BrokerFixture): Promise<string[]> {
   const keys = (await objects.list('')).map(({ key }) => key)
   return keys.filter((key) => key.endsWith('.segment')).map((key) => key.slice(key.lastIndexOf('/') + 1))
 }
 
 async function deleteRecords(
-  { world, client }: { world: StillWorld; client: RawClient },
+  { fixture, client }: { fixture: BrokerFixture; client: RawClient },
   offset: number,
 ): Promise<number> {
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset }] }]
-  const reply = await world.time.until(client.ask(DeleteRecords, 2, { topics, timeoutMs: 1000 }))
+  const reply = await fixture.time.until(client.ask(DeleteRecords, 2, { topics, timeoutMs: 1000 }))
   const [one] = reply.topics[0]!.partitions
   assert.equal(one!.errorCode, 0)
   return one!.lowWatermark
@@ -121,8 +121,8 @@ async function deleteRecords(
 test('after a restart the partition begins where it did, and goes on being copied', async () => {
   const opened = await open()
   await produce(opened.client, 4)
-  await opened.world.time.run(10_000)
-  await using again = await opened.world.restart()
+  await opened.fixture.time.run(10_000)
+  await using again = await opened.fixture.restart()
   const client = await again.connect()
   assert.deepEqual(await readAll(client), [0, 1, 2, 3])
   await produce(client, 2)
@@ -133,80 +133,80 @@ test('after a restart the partition begins where it did, and goes on being copie
 
 test('deleted records are gone from the object store, and stay gone after a restart', async () => {
   const opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal(await deleteRecords(opened, 3), 3)
   assert.equal(errorName((await fetchOne(client, { offset: 2 })).errorCode), 'OFFSET_OUT_OF_RANGE')
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   assert.deepEqual(
-    (await segments(world)).map((name) => Number(name.slice(0, 20))),
+    (await segments(fixture)).map((name) => Number(name.slice(0, 20))),
     [3, 4],
   )
-  await using again = await world.restart()
+  await using again = await fixture.restart()
   assert.deepEqual(await readAll(await again.connect(), 3), [3, 4, 5])
   assert.equal((await offsets(await again.connect()))['-2'], 3)
 })
 
 test('retention.ms counts for both tiers, and the partition ends up empty', async () => {
   await using opened = await open({ 'retention.ms': '100000' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(10_000)
-  assert.equal((await segments(world)).length, 5)
-  await world.time.run(100_000)
+  await fixture.time.run(10_000)
+  assert.equal((await segments(fixture)).length, 5)
+  await fixture.time.run(100_000)
   assert.deepEqual(await offsets(client), { '-1': 6, '-2': 6, '-3': -1, '-4': 6, '-5': -1, '-6': 6 })
-  assert.deepEqual(await segments(world), [])
+  assert.deepEqual(await segments(fixture), [])
 })
 
 test('retention.bytes counts the bytes of both tiers', async () => {
   await using opened = await open({ 'retention.bytes': '2500' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 8)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.deepEqual(await readAll(client, (await offsets(client))['-2']), [4, 5, 6, 7])
-  assert.equal((await segments(world)).length, 3)
+  assert.equal((await segments(fixture)).length, 3)
 })
 
 test('a quiet partition leaves the disk completely once local.retention.ms is over', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '5000' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 3)
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   assert.deepEqual(await offsets(client), { '-1': 3, '-2': 0, '-3': 0, '-4': 3, '-5': 2, '-6': 3 })
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
 test('an empty cleanup.policy keeps all records in the object store', async () => {
   await using opened = await open({ 'cleanup.policy': '', 'retention.ms': '1000', 'local.retention.ms': '1000' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 3)
-  await world.time.run(100_000)
+  await fixture.time.run(100_000)
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
 test('without an object store the records are not lost, and no reader is told so', async () => {
   const opened = await open()
   await produce(opened.client, 4)
-  await opened.world.time.run(10_000)
-  await opened.world[Symbol.asyncDispose]()
-  const { disk, time, content, network, objects } = opened.world
+  await opened.fixture.time.run(10_000)
+  await opened.fixture[Symbol.asyncDispose]()
+  const { disk, time, content, network, objects } = opened.fixture
   const same = { disk, time, content, network, objects }
-  const without = await StillWorld.start({ ...same, settings: { 'log.retention.check.interval.ms': '1000' } })
+  const without = await BrokerFixture.start({ ...same, settings: { 'log.retention.check.interval.ms': '1000' } })
   const client = await without.connect()
   assert.equal(errorName((await fetchOne(client, { offset: 1 })).errorCode), 'REPLICA_NOT_AVAILABLE')
   assert.equal((await offsets(client))['-2'], 0)
   await without.time.run(10_000)
   await without[Symbol.asyncDispose]()
-  await using again = await StillWorld.start({ ...same, settings: TIERED_BROKER })
+  await using again = await BrokerFixture.start({ ...same, settings: TIERED_BROKER })
   assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
 })
 
 test('a topic that is no longer tiered loses what only the object store has, and nothing when it is tiered again', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   const local = (await offsets(client))['-4']!
   assert.ok(local > 0 && local < 5)
   assert.match(await alterTopic(client, { 'remote.storage.enable': 'false' }), /without deleting remote data/)
@@ -214,48 +214,48 @@ test('a topic that is no longer tiered loses what only the object store has, and
     await alterTopic(client, { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }),
     '',
   )
-  await world.time.run(10_000)
-  assert.deepEqual(await segments(world), [])
+  await fixture.time.run(10_000)
+  assert.deepEqual(await segments(fixture), [])
   const { '-2': start, '-5': copied } = await offsets(client)
   assert.deepEqual([start, copied], [local, -1])
   assert.equal(await alterTopic(client, { 'remote.storage.enable': 'true', 'local.retention.bytes': '1' }), '')
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.deepEqual(await readAll(client, local), [0, 1, 2, 3, 4, 5].slice(local))
   assert.equal((await offsets(client))['-4'], 5)
 })
 
 test('with remote.log.copy.disable the copies can still be read, and nothing more is copied', async () => {
   await using opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 4)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal(await alterTopic(client, { 'remote.log.copy.disable': 'true', 'local.retention.bytes': null }), '')
   await produce(client, 4)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.deepEqual(await offsets(client), { '-1': 8, '-2': 0, '-3': 0, '-4': 3, '-5': 2, '-6': 3 })
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
 })
 
 test('the objects of a deleted topic go', async () => {
   await using opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 4)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   const topics = [{ name: 't', topicId: ZERO_UUID }]
   assert.equal((await client.ask(DeleteTopics, 6, { topics, timeoutMs: 1000 })).responses[0]!.errorCode, 0)
-  await world.time.run(10_000)
-  const folders = (await world.objects.list('')).map(({ key }) => key.split('/')[0])
+  await fixture.time.run(10_000)
+  const folders = (await fixture.objects.list('')).map(({ key }) => key.split('/')[0])
   assert.deepEqual(folders, ['leases'])
 })
 
 test('a record is found by its time in either tier', async () => {
   await using opened = await open()
-  const { world, client } = opened
+  const { fixture, client } = opened
   for (let index = 0; index < 6; index++) {
     const record = { value: 'x'.repeat(300), timestampMs: NOW_MS + index * 10 }
     await produceOne(client, batchOf({ records: [record, { ...record, timestampMs: record.timestampMs + 5 }] }))
   }
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   const find = async (timestampMs: number): Promise<number> => {
     const partitions = [{ partitionIndex: 0, timestamp: timestampMs, currentLeaderEpoch: -1 }]
     const topics = [{ name: 't', partitions }]
@@ -269,20 +269,20 @@ test('a record is found by its time in either tier', async () => {
 
 test('a consumer that reads committed records hears of aborted ones whose marker came segments later', async () => {
   await using opened = await open()
-  const { world, client } = opened
-  const partition = world.broker.partitions().find(({ topicName }) => topicName === 't')!
+  const { fixture, client } = opened
+  const partition = fixture.broker.partitions().find(({ topicName }) => topicName === 't')!
   const fields = { producerId: 7, producerEpoch: 0, transactional: true }
   const append = (records: Buffer) =>
     partition.append({ buffer: records, at: 0, end: records.length, acks: 1, timeoutMs: 1000, guard: 'none needed' })
   const value = 'x'.repeat(600)
   assert.equal(append(batchOf({ ...fields, baseSequence: 0, records: [{ value }] })).kind, 'appended')
   await produce(client, 3)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal((await offsets(client))['-5'], -1, 'an open transaction holds up the copy')
   const marker = { producerId: 7, epoch: 0, coordinatorEpoch: 0, outcome: 'abort', version: 1 } as const
   assert.equal(partition.transactions.end(marker, 'internal').kind, 'appended')
   await produce(client, 3)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.ok((await offsets(client))['-4']! > 3)
   const first = await fetchOne(client, { offset: 0, isolationLevel: 1 })
   assert.deepEqual(first.abortedTransactions, [{ producerId: 7, firstOffset: 0 }])
@@ -293,7 +293,7 @@ test('a consumer that reads committed records hears of aborted ones whose marker
 test('a consumer learns where an epoch ended whose records only the object store has', async () => {
   const opened = await open()
   await produce(opened.client, 3)
-  await using again = await opened.world.restart()
+  await using again = await opened.fixture.restart()
   const client = await again.connect()
   await produce(client, 4)
   await again.time.run(10_000)
@@ -307,51 +307,51 @@ test('a consumer learns where an epoch ended whose records only the object store
 test('the copy quota holds on average, and can be raised', async () => {
   const quota = 'remote.log.manager.copy.max.bytes.per.second'
   await using opened = await open({}, { [quota]: '100' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 11)
-  await world.time.run(20_000)
+  await fixture.time.run(20_000)
   const copied = (await offsets(client))['-6']!
   assert.ok(copied >= 2 && copied <= 4, `${copied} segments of 700 bytes in 20 s`)
   const configs = [{ name: quota, configOperation: 0, value: '100000' }]
   const resources = [{ resourceType: 4, resourceName: '', configs }]
   const { responses } = await client.ask(IncrementalAlterConfigs, 1, { resources, validateOnly: false })
   assert.equal(responses[0]!.errorCode, 0)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal((await offsets(client))['-6'], 10)
 })
 
 test('with remote.copy.lag.ms a closed segment is copied when it is so old', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 3)
-  await world.time.run(50_000)
+  await fixture.time.run(50_000)
   assert.equal((await offsets(client))['-5'], -1)
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   assert.equal((await offsets(client))['-5'], 1)
 })
 
 test('a record from the future does not hold up copying with remote.copy.lag.ms', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)
-  const { world, client } = opened
+  const { fixture, client } = opened
   const timestampMs = NOW_MS + 3_600_000
   await produceOne(client, batchOf({ records: [{ value: 'x'.repeat(600), timestampMs }] }))
   await produce(client, 2)
-  await world.time.run(50_000)
+  await fixture.time.run(50_000)
   assert.equal((await offsets(client))['-5'], -1)
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   assert.equal((await offsets(client))['-5'], 1)
 })
 
 test('a broker that has lost its object store keeps what retention.bytes allows, and says what is missing', async () => {
   const opened = await open({ 'retention.bytes': '3500' })
   await produce(opened.client, 4)
-  await opened.world.time.run(10_000)
-  await opened.world[Symbol.asyncDispose]()
-  const { disk, time, content, network, objects } = opened.world
+  await opened.fixture.time.run(10_000)
+  await opened.fixture[Symbol.asyncDispose]()
+  const { disk, time, content, network, objects } = opened.fixture
   const same = { disk, time, content, network, objects }
-  const without = await StillWorld.start({ ...same, settings: { 'log.retention.check.interval.ms': '1000' } })
+  const without = await BrokerFixture.start({ ...same, settings: { 'log.retention.check.interval.ms': '1000' } })
   const client = await without.connect()
   await produce(client, 2)
   await without.time.run(60_000)
@@ -366,7 +366,7 @@ test('a broker that has lost its object store keeps what retention.bytes allows,
     [{ partitions: 1, topic: 't' }],
   )
   await without[Symbol.asyncDispose]()
-  await using again = await StillWorld.start({ ...same, settings: TIERED_BROKER })
+  await using again = await BrokerFixture.start({ ...same, settings: TIERED_BROKER })
   await again.time.run(10_000)
   assert.deepEqual(await readAll(await again.connect(), 6), [6, 7, 8, 9, 10, 11])
   assert.deepEqual(
@@ -377,14 +377,14 @@ test('a broker that has lost its object store keeps what retention.bytes allows,
 
 test('records from the future leave the disk when their segments are closed for local.retention.ms', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '20000' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   const timestampMs = NOW_MS + 1_800_000
   for (let index = 0; index < 3; index++) {
     await produceOne(client, batchOf({ records: [{ value: 'x'.repeat(600), timestampMs }] }))
   }
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   assert.equal((await offsets(client))['-4'], 0)
-  await world.time.run(15_000)
+  await fixture.time.run(15_000)
   const { '-2': start, '-4': local, '-5': copied } = await offsets(client)
   assert.deepEqual([start, local, copied], [0, 2, 1])
   assert.deepEqual(await readAll(client), [0, 1, 2])
@@ -392,57 +392,57 @@ test('records from the future leave the disk when their segments are closed for 
 
 test('a topic that is taken out of tiered storage and back while the store is down loses nothing that it may keep', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   const local = (await offsets(client))['-4']!
-  const { get, put, list, delete: remove } = world.objects
+  const { get, put, list, delete: remove } = fixture.objects
   const fail = async (): Promise<never> => {
     throw new ObjectStoreError('The store is down', 'unavailable')
   }
-  Object.assign(world.objects, { get: fail, put: fail, list: fail, delete: fail })
+  Object.assign(fixture.objects, { get: fail, put: fail, list: fail, delete: fail })
   assert.equal(
     await alterTopic(client, { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }),
     '',
   )
   await produce(client, 2)
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   assert.equal((await offsets(client))['-2'], local)
   assert.equal(await alterTopic(client, { 'remote.storage.enable': 'true', 'remote.log.delete.on.disable': null }), '')
   await produce(client, 2)
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   assert.deepEqual(await readAll(client, local), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].slice(local))
-  Object.assign(world.objects, { get, put, list, delete: remove })
-  await world.time.run(60_000)
+  Object.assign(fixture.objects, { get, put, list, delete: remove })
+  await fixture.time.run(60_000)
   const { '-2': start, '-6': copied } = await offsets(client)
   assert.deepEqual([start, copied], [local, 9])
   assert.deepEqual(await readAll(client, local), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].slice(local))
   assert.deepEqual(
-    (await segments(world)).map((name) => Number(name.slice(0, 20))),
+    (await segments(fixture)).map((name) => Number(name.slice(0, 20))),
     [0, 1, 2, 3, 4, 5, 6, 7, 8].slice(local),
   )
-  await using again = await world.restart()
+  await using again = await fixture.restart()
   assert.deepEqual(await readAll(await again.connect(), local), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].slice(local))
 })
 
 test('a tiered topic without a policy of its own loses nothing while log.cleanup.policy is compact', async () => {
   await using opened = await open({ 'retention.ms': '20000' }, { 'log.cleaner.backoff.ms': '1000' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 6)
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal(await alterBrokers(client, { 'log.cleanup.policy': 'compact' }), '')
   await produce(client, 2)
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
   assert.equal(await alterTopic(client, { 'cleanup.policy': 'delete', 'retention.ms': '-1' }), '')
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
 })
 
 test('a topic that becomes tiered while retention deletes its oldest segment is copied from there on', async () => {
   await using opened = await open({ 'remote.storage.enable': 'false', 'retention.bytes': '2000' })
-  const { world, client } = opened
-  const { disk } = world
+  const { fixture, client } = opened
+  const { disk } = fixture
   const { syncNames } = disk
   const synced = deferred<void>()
   const isHeld = deferred<void>()
@@ -454,10 +454,10 @@ test('a topic that becomes tiered while retention deletes its oldest segment is 
     }
     return syncNames.call(disk, path)
   }
-  await world.time.until(isHeld.promise)
+  await fixture.time.until(isHeld.promise)
   assert.equal(await alterTopic(client, { 'remote.storage.enable': 'true', 'retention.bytes': '-1' }), '')
   synced.resolve()
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   const { '-2': start, '-5': copied } = await offsets(client)
   assert.deepEqual([start, copied], [1, 4])
   assert.deepEqual(await readAll(client, start), [1, 2, 3, 4, 5])
@@ -465,22 +465,22 @@ test('a topic that becomes tiered while retention deletes its oldest segment is 
 
 test('an upload that is in flight when tiering is disabled does not count when it is enabled again', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2' })
-  const { world, client } = opened
+  const { fixture, client } = opened
   await produce(client, 5)
-  await world.time.run(3000)
-  const put = world.objects.put.bind(world.objects)
-  world.objects.put = async (key, source, options) => {
-    if (key.endsWith('.segment')) await world.time.sleep(6000)
+  await fixture.time.run(3000)
+  const put = fixture.objects.put.bind(fixture.objects)
+  fixture.objects.put = async (key, source, options) => {
+    if (key.endsWith('.segment')) await fixture.time.sleep(6000)
     return await put(key, source, options)
   }
   await produce(client, 1)
-  await world.time.run(2000)
+  await fixture.time.run(2000)
   await alterTopic(client, { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' })
-  await world.time.run(10_000)
-  assert.deepEqual(await segments(world), [])
-  world.objects.put = put
+  await fixture.time.run(10_000)
+  assert.deepEqual(await segments(fixture), [])
+  fixture.objects.put = put
   await alterTopic(client, { 'remote.storage.enable': 'true', 'local.retention.bytes': '1' })
-  await world.time.run(10_000)
+  await fixture.time.run(10_000)
   assert.equal((await offsets(client))['-4'], 5)
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5])
 })

@@ -18,7 +18,7 @@ import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { LOST_MARKER } from '../partition/partition-transactions.ts'
-import { batchOf, fetchOne, NOW_MS, produceError, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceError, produceRequest } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const ID = 'app'
@@ -29,19 +29,19 @@ interface Identity {
   epoch: number
 }
 
-async function until(world: StillWorld, ask: () => Promise<string>): Promise<string> {
+async function until(fixture: BrokerFixture, ask: () => Promise<string>): Promise<string> {
   for (let tries = 0; tries < 100; tries++) {
     const error = await ask()
     if (error !== 'CONCURRENT_TRANSACTIONS') return error
-    await world.time.run(20)
+    await fixture.time.run(20)
   }
   throw new Error('It goes on for ever')
 }
 
-async function init(world: StillWorld, client: RawClient): Promise<Identity> {
+async function init(fixture: BrokerFixture, client: RawClient): Promise<Identity> {
   const identity = { producerId: -1, epoch: -1 }
   await client.ask(FindCoordinator, 4, { keyType: 1, coordinatorKeys: [ID] })
-  const error = await until(world, async () => {
+  const error = await until(fixture, async () => {
     const reply = await client.ask(InitProducerId, 5, { transactionalId: ID, transactionTimeoutMs: 60_000 })
     identity.producerId = reply.producerId
     identity.epoch = reply.producerEpoch
@@ -85,20 +85,20 @@ async function committedOf(client: RawClient, topic = 't') {
   return { stable, high, aborted, bytes: reply.records?.length ?? 0 }
 }
 
-function lostMarkersOf({ logger }: StillWorld): number {
+function lostMarkersOf({ logger }: BrokerFixture): number {
   return logger.lines.filter(({ level, message }) => level === 'error' && message === LOST_MARKER).length
 }
 
 test('records of a transaction are there for readers of committed records once it is committed', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   assert.equal(await write(client, identity), 'NONE')
   assert.equal(await write(client, identity, { sequence: 1 }), 'NONE')
   assert.deepEqual(await committedOf(client), { stable: 0, high: 2, aborted: [], bytes: 0 })
   assert.equal(await end(client, identity, true), 'NONE')
-  await world.time.run(50)
+  await fixture.time.run(50)
   const after = await committedOf(client)
   assert.deepEqual([after.stable, after.high, after.aborted], [3, 3, []])
   assert.ok(after.bytes > 0)
@@ -107,37 +107,37 @@ test('records of a transaction are there for readers of committed records once i
 })
 
 test('the first batch of a transaction is acknowledged only if it is on the disk', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
-  world.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
+  fixture.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
   assert.equal(await write(client, identity), 'KAFKA_STORAGE_ERROR')
 })
 
 test('records of an aborted transaction are told to readers of committed records, after a restart as well', async () => {
-  const world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   const { producerId } = identity
   await write(client, identity)
   assert.equal(await end(client, identity, false), 'NONE')
-  await world.time.run(50)
+  await fixture.time.run(50)
   const aborted = [`${producerId} from 0`]
   const { stable, ...told } = await committedOf(client)
   assert.deepEqual([stable, told.aborted], [2, aborted])
-  await using second = await world.restart()
+  await using second = await fixture.restart()
   const again = await second.connect()
   assert.deepEqual((await committedOf(again)).aborted, aborted)
   assert.equal(await until(second, () => write(again, identity)), 'NONE', 'the producer goes on')
 })
 
 test('a client of the older protocol names its partitions, and keeps its epoch and sequences', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   const { producerId, epoch } = identity
   const add = async () => {
     const reply = await client.ask(AddPartitionsToTxn, 3, {
@@ -151,50 +151,50 @@ test('a client of the older protocol names its partitions, and keeps its epoch a
   assert.equal(await write(client, identity, { version: 11 }), 'TRANSACTION_ABORTABLE')
   assert.equal(await write(client, identity, { version: 10 }), 'INVALID_TXN_STATE')
   for (const sequence of [0, 1]) {
-    assert.equal(await until(world, add), 'NONE')
+    assert.equal(await until(fixture, add), 'NONE')
     assert.equal(await write(client, identity, { version: 11, sequence }), 'NONE')
     assert.equal(await end(client, identity, true, 4), 'NONE')
   }
-  await world.time.run(50)
+  await fixture.time.run(50)
   assert.equal((await committedOf(client)).stable, 4)
   assert.equal(await end(client, identity, true, 4), 'NONE', 'a repeat')
   assert.equal(await end(client, identity, false, 4), 'INVALID_TXN_STATE')
 })
 
 test('a producer that keeps its epoch goes on with its sequences, also where the leader adds its partitions', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   for (const sequence of [0, 1]) {
-    assert.equal(await until(world, () => write(client, identity, { version: 12, sequence })), 'NONE')
+    assert.equal(await until(fixture, () => write(client, identity, { version: 12, sequence })), 'NONE')
     assert.equal(await end(client, identity, true, 4), 'NONE')
   }
-  const next = await init(world, client)
+  const next = await init(fixture, client)
   assert.equal(await write(client, next, { version: 12, sequence: 2 }), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
 })
 
 test('of two producers with one transactional id the older one is fenced, whatever it does next', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const older = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const older = await init(fixture, client)
   await write(client, older)
-  const newer = await init(world, client)
+  const newer = await init(fixture, client)
   assert.deepEqual([newer.producerId, newer.epoch], [older.producerId, older.epoch + 2])
   assert.equal(await write(client, older, { sequence: 1 }), 'INVALID_PRODUCER_EPOCH')
   assert.equal(await end(client, { ...older }, true), 'PRODUCER_FENCED')
   assert.equal(await write(client, newer), 'NONE')
   assert.equal(await end(client, newer, true), 'NONE')
-  await world.time.run(50)
+  await fixture.time.run(50)
   assert.deepEqual((await committedOf(client)).aborted, [`${older.producerId} from 0`])
 })
 
 test('offsets of a transaction count with its records, and not before', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   const commitOffset = async (committedOffset: number, version: number) => {
     const { producerId, epoch: producerEpoch } = identity
     const partitions = [{ partitionIndex: 0, committedOffset, committedMetadata: '' }]
@@ -215,29 +215,29 @@ test('offsets of a transaction count with its records, and not before', async ()
     return errorCode === 0 ? committedOffset : errorName(errorCode)
   }
   await client.ask(FindCoordinator, 4, { keyType: 0, coordinatorKeys: [GROUP] })
-  assert.equal(await until(world, () => commitOffset(5, 5)), 'NONE')
+  assert.equal(await until(fixture, () => commitOffset(5, 5)), 'NONE')
   assert.deepEqual([await committed(), await committed(true)], [-1, 'UNSTABLE_OFFSET_COMMIT'])
   await end(client, identity, true)
-  await world.time.run(50)
+  await fixture.time.run(50)
   assert.equal(await committed(true), 5)
-  assert.equal(await until(world, () => commitOffset(9, 5)), 'NONE')
+  assert.equal(await until(fixture, () => commitOffset(9, 5)), 'NONE')
   await end(client, identity, false)
-  await world.time.run(50)
+  await fixture.time.run(50)
   assert.equal(await committed(true), 5)
   const { producerId, epoch: producerEpoch } = identity
   const added = await client.ask(AddOffsetsToTxn, 4, { transactionalId: ID, producerId, producerEpoch, groupId: GROUP })
   assert.equal(added.errorCode, 0)
   assert.equal(await commitOffset(7, 4), 'NONE')
   await end(client, identity, true, 4)
-  await world.time.run(50)
+  await fixture.time.run(50)
   assert.equal(await committed(true), 7)
 })
 
 test('a transaction that is never ended is aborted when its time is over', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   await write(client, identity)
   const latest = async () => {
     const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -1 }] }]
@@ -245,30 +245,30 @@ test('a transaction that is never ended is aborted when its time is over', async
     return reply.topics[0]!.partitions[0]!.offset
   }
   assert.equal(await latest(), 0)
-  await world.time.run(75_000)
+  await fixture.time.run(75_000)
   assert.equal(await latest(), 2)
   assert.equal(await end(client, identity, true), 'PRODUCER_FENCED')
 })
 
 test('an unavailable partition of a committed transaction does not block the readers of another', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  await world.createTopic(client, 'u')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await fixture.createTopic(client, 'u')
+  const identity = await init(fixture, client)
   for (const topic of ['t', 'u']) assert.equal(await write(client, identity, { topic }), 'NONE')
   const path = './data/u-0/00000000000000000000.log'
   for (let i = 0; i < 100; i++) {
-    for (const operation of ['open', 'write', 'sync'] as const) world.disk.failNext({ operation, path, code: 'EIO' })
+    for (const operation of ['open', 'write', 'sync'] as const) fixture.disk.failNext({ operation, path, code: 'EIO' })
   }
   assert.equal(await end(client, identity, true), 'NONE')
-  await world.time.run(50)
-  const rejected = write(await world.connect({ isPatient: true }), identity)
-  assert.equal(await world.time.until(rejected), 'CONCURRENT_TRANSACTIONS')
+  await fixture.time.run(50)
+  const rejected = write(await fixture.connect({ isPatient: true }), identity)
+  assert.equal(await fixture.time.until(rejected), 'CONCURRENT_TRANSACTIONS')
   const { stable, high } = await committedOf(client)
   assert.deepEqual([stable, high], [2, 2])
-  world.disk.forgetFaults()
-  await world.time.run(120_000)
+  fixture.disk.forgetFaults()
+  await fixture.time.run(120_000)
   assert.deepEqual(
     { ...(await committedOf(client, 'u')), bytes: null },
     { stable: 2, high: 2, aborted: [], bytes: null },
@@ -277,12 +277,12 @@ test('an unavailable partition of a committed transaction does not block the rea
 })
 
 test('operators see which transactions there are, and since when', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const { producerId, epoch } = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const { producerId, epoch } = await init(fixture, client)
   await write(client, { producerId, epoch })
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   const [state] = (await client.ask(DescribeTransactions, 0, { transactionalIds: [ID, 'none'] })).transactionStates
   assert.deepEqual(
     [state!.transactionState, state!.producerId, state!.transactionTimeoutMs, state!.topics],
@@ -307,20 +307,20 @@ test('operators see which transactions there are, and since when', async () => {
 })
 
 test('a producer writes outside of its open transaction in vain', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const { producerId, epoch } = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const { producerId, epoch } = await init(fixture, client)
   await write(client, { producerId, epoch })
   const plain = batchOf({ producerId, producerEpoch: epoch, baseSequence: 1 })
   assert.equal(await produceError(client, plain), 'INVALID_TXN_STATE')
 })
 
 test('a batch with an older epoch than the partition knows is refused, and does not join the transaction', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   const topics = [{ name: 't', partitionIndexes: [0] }]
   const { producerId } = identity
   const marker = { producerId, producerEpoch: 1, transactionResult: false, coordinatorEpoch: 0, topics }
@@ -331,82 +331,84 @@ test('a batch with an older epoch than the partition knows is refused, and does 
 })
 
 test('a marker decides only the transaction before it: one that has lost its own marker is aborted', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
   await write(client, identity)
   const topics = [{ name: 't', partitionIndexes: [0] }]
   const marker = { producerId: identity.producerId, transactionResult: true, coordinatorEpoch: 0, topics }
   await client.ask(WriteTxnMarkers, 2, { markers: [{ ...marker, producerEpoch: 2, transactionVersion: 2 }] })
   assert.deepEqual((await committedOf(client)).aborted, [`${identity.producerId} from 0`])
-  assert.equal(lostMarkersOf(world), 1)
+  assert.equal(lostMarkersOf(fixture), 1)
   const unknown = { ...marker, producerId: 7, producerEpoch: -1, transactionVersion: 2 }
   const { markers } = await client.ask(WriteTxnMarkers, 2, { markers: [unknown] })
   assert.equal(errorName(markers[0]!.topics[0]!.partitions[0]!.errorCode), 'INVALID_PRODUCER_EPOCH')
 })
 
 test('a transaction that has lost its marker is aborted before the next one begins, and an error is logged', async () => {
-  await using world = await StillWorld.start({ settings: { 'transaction.partition.verification.enable': 'false' } })
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  await using fixture = await BrokerFixture.start({
+    settings: { 'transaction.partition.verification.enable': 'false' },
+  })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   // Without verification a batch opens a transaction that no coordinator ends.
-  const first = await init(world, client)
+  const first = await init(fixture, client)
   assert.equal(await write(client, first, { version: 11 }), 'NONE')
-  const identity = await init(world, client)
+  const identity = await init(fixture, client)
   assert.equal(await write(client, identity), 'NONE')
   assert.equal(await end(client, identity, true), 'NONE')
-  await world.time.run(50)
+  await fixture.time.run(50)
   const { stable, high, aborted } = await committedOf(client)
-  assert.deepEqual([stable, aborted, lostMarkersOf(world)], [high, [`${identity.producerId} from 0`], 1])
+  assert.deepEqual([stable, aborted, lostMarkersOf(fixture)], [high, [`${identity.producerId} from 0`], 1])
 })
 
 test('with write.caching a marker is on the disk before the next transaction begins', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   // With this seed the disk loses the marker if it is not synced.
-  const world = await StillWorld.start({ time, disk: new MemoryDisk({ random: seededRandom(3), clock: time }) })
-  const client = await world.connect()
-  await world.createTopic(client, 't', { configs: { 'write.caching': 'true' } })
-  await world.createTopic(client, 'u')
-  const identity = await init(world, client)
+  const fixture = await BrokerFixture.start({ time, disk: new MemoryDisk({ random: seededRandom(3), clock: time }) })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't', { configs: { 'write.caching': 'true' } })
+  await fixture.createTopic(client, 'u')
+  const identity = await init(fixture, client)
   await write(client, identity)
-  world.disk.syncAll()
+  fixture.disk.syncAll()
   await end(client, identity, false)
   for (let i = 0; i < 2; i++) {
-    assert.equal(await until(world, () => write(client, identity, { topic: 'u' })), 'NONE')
+    assert.equal(await until(fixture, () => write(client, identity, { topic: 'u' })), 'NONE')
     assert.equal(await end(client, identity, true), 'NONE')
   }
-  world.disk.crash()
-  await using second = await world.restart()
+  fixture.disk.crash()
+  await using second = await fixture.restart()
   const { stable, high, aborted } = await committedOf(await second.connect())
   assert.deepEqual([stable, high, aborted], [2, 2, [`${identity.producerId} from 0`]])
 })
 
 test('log.write.caching does not apply to the coordinator: no record is accepted before its transaction is durable', async () => {
-  await using world = await StillWorld.start({ settings: { 'log.write.caching': 'true' } })
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  const identity = await init(world, client)
-  world.disk.holdSyncs()
-  const written = write(await world.connect({ isPatient: true }), identity)
-  await world.time.run(100)
+  await using fixture = await BrokerFixture.start({ settings: { 'log.write.caching': 'true' } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const identity = await init(fixture, client)
+  fixture.disk.holdSyncs()
+  const written = write(await fixture.connect({ isPatient: true }), identity)
+  await fixture.time.run(100)
   const { high } = await committedOf(client)
-  world.disk.releaseSyncs()
-  assert.deepEqual([high, await world.time.until(written)], [0, 'NONE'])
+  fixture.disk.releaseSyncs()
+  assert.deepEqual([high, await fixture.time.until(written)], [0, 'NONE'])
 })
 
 test('transactions of one record wait for four syncs each: of their begin, the record, the decision and the marker', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   let syncMs = 0
   const syncDelay = { timers: time, delayMs: () => syncMs }
-  await using world = await StillWorld.start({
+  await using fixture = await BrokerFixture.start({
     time,
     disk: new MemoryDisk({ random: seededRandom(1), clock: time, syncDelay }),
   })
-  const client = await world.connect({ isPatient: true })
+  const client = await fixture.connect({ isPatient: true })
   const patient = <T>(asked: Promise<T>): Promise<T> => time.until(asked)
-  await patient(world.createTopic(client, 't'))
-  const identity = await patient(init(world, client))
+  await patient(fixture.createTopic(client, 't'))
+  const identity = await patient(init(fixture, client))
   const transact = async (count: number): Promise<void> => {
     for (let i = 0; i < count; i++) {
       assert.equal(await patient(write(client, identity)), 'NONE')
@@ -422,8 +424,8 @@ test('transactions of one record wait for four syncs each: of their begin, the r
 })
 
 /** A producer has committed one transaction, and begun the next. Then its broker is started again. */
-async function startedAgain(): Promise<{ world: StillWorld; client: RawClient; identity: Identity }> {
-  const first = await StillWorld.start()
+async function startedAgain(): Promise<{ fixture: BrokerFixture; client: RawClient; identity: Identity }> {
+  const first = await BrokerFixture.start()
   const before = await first.connect()
   await first.createTopic(before, 't')
   const identity = await init(first, before)
@@ -431,24 +433,24 @@ async function startedAgain(): Promise<{ world: StillWorld; client: RawClient; i
   await end(before, identity, true)
   await first.time.run(50)
   assert.equal(await write(before, identity), 'NONE')
-  const world = await first.restart()
-  return { world, client: await world.connect(), identity }
+  const fixture = await first.restart()
+  return { fixture, client: await fixture.connect(), identity }
 }
 
 test('an open transaction can be committed after a restart', async () => {
-  const { world, client, identity } = await startedAgain()
-  assert.equal(await until(world, () => end(client, identity, true)), 'NONE')
-  await world.time.run(50)
+  const { fixture, client, identity } = await startedAgain()
+  assert.equal(await until(fixture, () => end(client, identity, true)), 'NONE')
+  await fixture.time.run(50)
   const { stable, high, aborted } = await committedOf(client)
   assert.deepEqual([stable, aborted], [high, []])
-  await world[Symbol.asyncDispose]()
+  await fixture[Symbol.asyncDispose]()
 })
 
 test('an open transaction is aborted after a restart if its producer does not return', async () => {
-  const { world, client, identity } = await startedAgain()
-  await world.time.run(75_000)
+  const { fixture, client, identity } = await startedAgain()
+  await fixture.time.run(75_000)
   const { stable, high, aborted } = await committedOf(client)
   assert.deepEqual([stable, aborted], [high, [`${identity.producerId} from 2`]])
   assert.equal(await end(client, identity, true), 'PRODUCER_FENCED')
-  await world[Symbol.asyncDispose]()
+  await fixture[Symbol.asyncDispose]()
 })

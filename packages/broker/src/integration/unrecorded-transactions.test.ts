@@ -1,5 +1,5 @@
 /**
- * Upgrades from release a42e959d, which begins a transaction without a record of its coordinator. The fixture has the files and metadata of
+ * Upgrades from release a42e959d, which begins a transaction without a record of its coordinator. The archive has the files and metadata of
  * one broker of that release, once after `kill -9` and once after a clean shutdown. Three producers had committed "T1", and written "T2"
  * with epoch 1 to the first of their topics:
  *
@@ -19,16 +19,16 @@ import type { MemoryContent } from '@ottla/metadata/memory'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
-import { batchOf, fetchOne, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, fetchOne, produceRequest } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const BANK = { transactionalId: 'bank', producerId: 1_700_000_000_022, producerEpoch: 1 }
 const IDLE = { transactionalId: 'idle', producerId: 1_700_000_000_023, producerEpoch: 1 }
 const OVERDUE = { transactionalId: 'overdue', producerId: 1_700_000_000_020, producerEpoch: 1 }
 
-async function upgraded(shutdown: 'killed' | 'stopped'): Promise<StillWorld> {
-  const fixture = readFileSync(new URL('../testing/unrecorded-transactions.json.gz', import.meta.url))
-  const { wallMs, files, entries, revision, leaseEpoch } = JSON.parse(String(gunzipSync(fixture)))[shutdown]
+async function upgraded(shutdown: 'killed' | 'stopped'): Promise<BrokerFixture> {
+  const archive = readFileSync(new URL('../testing/unrecorded-transactions.json.gz', import.meta.url))
+  const { wallMs, files, entries, revision, leaseEpoch } = JSON.parse(String(gunzipSync(archive)))[shutdown]
   const time = new FakeTime({ wallMs })
   const disk = new MemoryDisk({ clock: time })
   for (const [path, base64] of Object.entries<string | null>(files)) {
@@ -36,9 +36,9 @@ async function upgraded(shutdown: 'killed' | 'stopped'): Promise<StillWorld> {
     else disk.replaceFile(path, Buffer.from(base64, 'base64'))
   }
   const content = { revision, leaseEpoch, entries: new Map(entries), history: [] } as MemoryContent
-  const world = await StillWorld.start({ time, disk, content })
+  const fixture = await BrokerFixture.start({ time, disk, content })
   await time.run(1_000)
-  return world
+  return fixture
 }
 
 async function commit(client: RawClient, producer: typeof BANK): Promise<string> {
@@ -56,8 +56,8 @@ async function stateOf(client: RawClient, topic: string) {
 
 for (const shutdown of ['killed', 'stopped'] as const) {
   test(`the producer of an unrecorded transaction commits it in all partitions (${shutdown})`, async () => {
-    await using world = await upgraded(shutdown)
-    const client = await world.connect()
+    await using fixture = await upgraded(shutdown)
+    const client = await fixture.connect()
     assert.equal((await stateOf(client, 'debit')).isOpen, true)
     const { transactionalId, ...identity } = BANK
     const records = batchOf({ ...identity, baseSequence: 0, transactional: true })
@@ -67,22 +67,22 @@ for (const shutdown of ['killed', 'stopped'] as const) {
     })
     assert.equal(responses[0]!.partitionResponses[0]!.errorCode, 0)
     assert.equal(await commit(client, BANK), 'NONE')
-    await world.time.run(50)
+    await fixture.time.run(50)
     for (const topic of ['debit', 'credit'])
       assert.deepEqual(await stateOf(client, topic), { isOpen: false, aborted: [] })
   })
 
   test(`an unrecorded transaction times out if its producer does not return (${shutdown})`, async () => {
-    await using world = await upgraded(shutdown)
-    const client = await world.connect()
-    await world.time.run(75_000)
+    await using fixture = await upgraded(shutdown)
+    const client = await fixture.connect()
+    await fixture.time.run(75_000)
     assert.deepEqual(await stateOf(client, 'idle'), { isOpen: false, aborted: [2] })
     assert.equal(await commit(client, IDLE), 'PRODUCER_FENCED')
   })
 
   test(`an unrecorded transaction that has timed out is aborted, and the one before is committed (${shutdown})`, async () => {
-    await using world = await upgraded(shutdown)
-    const client = await world.connect()
+    await using fixture = await upgraded(shutdown)
+    const client = await fixture.connect()
     assert.deepEqual(await stateOf(client, 'overdue'), { isOpen: false, aborted: [2] })
     assert.deepEqual(await stateOf(client, 'offline'), { isOpen: false, aborted: [] })
     assert.equal(await commit(client, OVERDUE), 'PRODUCER_FENCED')

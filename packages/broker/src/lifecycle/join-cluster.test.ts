@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { protectionOf } from './join-cluster.ts'
 
 test('a broker tells the others which of its listeners want certificates, as they are in force', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { memoryPools } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576

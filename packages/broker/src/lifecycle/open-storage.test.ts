@@ -11,7 +11,7 @@ import {
   topicKey,
 } from '@ottla/metadata'
 import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
-import { plaintext } from '../testing/one-broker.ts'
+import { plaintext } from '../testing/controller-fixture.ts'
 import { claimNodeId, nextNodeId } from './open-storage.ts'
 
 const claim = (store: MemoryStore, name: string): Promise<number> => {

@@ -21,7 +21,7 @@ import {
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { aclKey, encodeAcl } from '@ottla/metadata'
-import { batchOf, NOW_MS, produceError, StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture, batchOf, NOW_MS, produceError } from '../testing/broker-fixture.ts'
 import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
 
 test('a mirror has the settings of its source, and each batch at its own offset, byte by byte', async () => {
@@ -272,7 +272,7 @@ test('a single broker whose only listener requires a login has links, too', asyn
   const time = new FakeTime({ wallMs: NOW_MS })
   const network = new MemoryNetwork({ timers: time })
   const plain = { 'advertised.listeners': 'PLAINTEXT://source:9092' }
-  await using source = await StillWorld.start({ time, network, host: 'source', settings: plain })
+  await using source = await BrokerFixture.start({ time, network, host: 'source', settings: plain })
   await source.createTopic(await source.connect(), 'orders')
   const settings = {
     'advertised.listeners': 'PLAINTEXT://own:9092',
@@ -282,7 +282,7 @@ test('a single broker whose only listener requires a login has links, too', asyn
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ann',
   }
-  await using _own = await StillWorld.start({ time, network, host: 'own', settings })
+  await using _own = await BrokerFixture.start({ time, network, host: 'own', settings })
   const ports = { network: network.join('client'), clock: time, timers: time, random: seededRandom(3) }
   const sasl = { mechanism: 'plain', username: 'ann', password: 'secret' } as const
   await using client = await time.until(openClient({ bootstrap: 'own:9092', ports, sasl }))

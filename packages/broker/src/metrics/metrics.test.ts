@@ -13,9 +13,10 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
+import { Broker } from '../broker.ts'
 import type { DescribedMirror } from '../link/links.ts'
 import { batchOf, produceRequest } from '../testing/broker-fixture.ts'
-import { httpGet, memoryBroker } from '../testing/memory-broker.ts'
+import { httpGet } from '../testing/http-get.ts'
 import { RawClient } from '../testing/raw-client.ts'
 import { mirrorMetrics } from './metrics.ts'
 
@@ -50,7 +51,7 @@ function parse(text: string): Map<string, number> {
 }
 
 async function open(settings: Readonly<Record<string, string>> = {}) {
-  const broker = await memoryBroker({ http: { host: '127.0.0.1', port: 0 }, settings })
+  const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 }, settings })
   const get = (path: string) => httpGet(broker.httpPort!, path)
   return { broker, get, [Symbol.asyncDispose]: () => broker[Symbol.asyncDispose]() }
 }

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACCEPT, REJECT, RELEASE, ShareWorld } from '../testing/share-fixture.ts'
+import { ACCEPT, REJECT, RELEASE, ShareFixture } from '../testing/share-fixture.ts'
 import { shareMetrics } from './share-metrics.ts'
 
 test('a broker counts what consumers say, what they have, and what waits', async () => {
-  const world = await ShareWorld.open({ group: { 'share.auto.offset.reset': 'earliest' } })
-  await world.produce({ count: 10 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group: { 'share.auto.offset.reset': 'earliest' } })
+  await fixture.produce({ count: 10 })
+  const a = fixture.consumer('a')
   await a.fetch({ maxRecords: 6, shareAcquireMode: 1 })
   await a.acknowledge([0, 1, ACCEPT], [2, 4, ACCEPT, RELEASE, REJECT])
   assert.equal(
-    shareMetrics(world.shares, true).replaceAll(/^(#|.*_(seconds|ratio|bucket)).*\n/gm, ''),
+    shareMetrics(fixture.shares, true).replaceAll(/^(#|.*_(seconds|ratio|bucket)).*\n/gm, ''),
     [
       'ottla_share_sessions 1',
       'ottla_share_records{group="g",topic="t",partition="0",state="locked"} 1',
@@ -34,25 +34,25 @@ test('a broker counts what consumers say, what they have, and what waits', async
       '',
     ].join('\n'),
   )
-  assert.match(shareMetrics(world.shares, false), /^ottla_share_load_seconds_count 1$/m)
-  assert.match(shareMetrics(world.shares, false), /^ottla_share_read_seconds_count 1$/m)
-  assert.match(shareMetrics(world.shares, false), /^ottla_share_acquire_seconds_count 1$/m)
-  assert.match(shareMetrics(world.shares, false), /^ottla_share_fetched_partitions_ratio_sum 1$/m)
-  await world.time.run(31_000)
-  assert.match(shareMetrics(world.shares, false), /lock_timeouts_total 1\n/)
-  assert.match(shareMetrics(world.shares, false), /records\{group="g",topic="t",state="waiting"\} 2\n/)
+  assert.match(shareMetrics(fixture.shares, false), /^ottla_share_load_seconds_count 1$/m)
+  assert.match(shareMetrics(fixture.shares, false), /^ottla_share_read_seconds_count 1$/m)
+  assert.match(shareMetrics(fixture.shares, false), /^ottla_share_acquire_seconds_count 1$/m)
+  assert.match(shareMetrics(fixture.shares, false), /^ottla_share_fetched_partitions_ratio_sum 1$/m)
+  await fixture.time.run(31_000)
+  assert.match(shareMetrics(fixture.shares, false), /lock_timeouts_total 1\n/)
+  assert.match(shareMetrics(fixture.shares, false), /records\{group="g",topic="t",state="waiting"\} 2\n/)
 })
 
 test('the lock limit is counted each time it is reached, and logged once in a while', async () => {
   const group = { 'share.auto.offset.reset': 'earliest', 'share.partition.max.record.locks': '100' }
-  const world = await ShareWorld.open({ group })
-  await world.produce({ count: 300 })
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open({ group })
+  await fixture.produce({ count: 300 })
+  const a = fixture.consumer('a')
   await a.fetch({ shareAcquireMode: 1 })
   await a.fetch({ shareAcquireMode: 1 })
   await a.acknowledge([0, 99, ACCEPT])
   await a.fetch({ shareAcquireMode: 1 })
-  assert.match(shareMetrics(world.shares, false), /^ottla_share_lock_limits_total 2$/m)
-  const { lines } = world.fixture.parts.logger
+  assert.match(shareMetrics(fixture.shares, false), /^ottla_share_lock_limits_total 2$/m)
+  const { lines } = fixture.source.parts.logger
   assert.equal(lines.filter(({ message }) => message.includes('share.partition.max.record.locks')).length, 1)
 })

@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { NodeNetwork } from '@ottla/base/network'
 import { systemTimers } from '@ottla/base/time'
-import { httpGet, memoryBroker } from '../testing/memory-broker.ts'
+import { Broker } from '../broker.ts'
+import { httpGet } from '../testing/http-get.ts'
 
 const network = new NodeNetwork()
 
@@ -32,7 +33,7 @@ const echo = async ({ method }: { method: string }, listener: string) => {
 const answering = <Answer>(answer: Answer) => ({ answer, metrics: async () => '' })
 
 test('a browser is answered on the port of Kafka clients, however its first bytes arrive', async () => {
-  await using broker = await memoryBroker({ services: answering(echo) })
+  await using broker = await Broker.start({ storage: 'memory', port: 0, services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
   for (const method of ['GET', 'POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH']) {
     const request = `${method} / HTTP/1.0\r\n\r\n`
@@ -44,12 +45,12 @@ test('a browser is answered on the port of Kafka clients, however its first byte
 
 test('a browser is answered where requests may have any size', async () => {
   const settings = { 'socket.request.max.bytes': '2147483647' }
-  await using broker = await memoryBroker({ settings, services: answering(echo) })
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings, services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
 })
 
 test('a connection that has begun as one of a Kafka client gets no answer to an HTTP request', async () => {
-  await using broker = await memoryBroker({ services: answering(echo) })
+  await using broker = await Broker.start({ storage: 'memory', port: 0, services: answering(echo) })
   const apiVersions = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])
   const heard = await talk(broker.port, [apiVersions, 'GET / HTTP/1.0\r\n\r\n'])
   assert.ok(heard.length > 0)
@@ -57,13 +58,18 @@ test('a connection that has begun as one of a Kafka client gets no answer to an 
 })
 
 test('without a console a browser learns what the port is', async () => {
-  await using embedded = await memoryBroker()
+  await using embedded = await Broker.start({ storage: 'memory', port: 0 })
   const { status, body } = await httpGet(embedded.port, '/')
   assert.deepEqual([status, body.slice(0, 30)], [404, 'This port is for Kafka clients'])
 })
 
 test('browsers count in the limits for connections until they leave', async () => {
-  await using broker = await memoryBroker({ settings: { 'max.connections': '1' }, services: answering(echo) })
+  await using broker = await Broker.start({
+    storage: 'memory',
+    port: 0,
+    settings: { 'max.connections': '1' },
+    services: answering(echo),
+  })
   const connection = await network.connect({ host: '127.0.0.1', port: broker.port, timeoutMs: 10_000 })
   const [answered, closed] = [deferred<void>(), deferred<void>()]
   connection.handlers = { onData: () => answered.resolve(), onClose: () => closed.resolve() }
@@ -83,7 +89,7 @@ test('the stop of a broker does not wait for pages that are open', { timeout: 20
     await deferred<void>().promise
   }
   const answer = async () => ({ status: 200, contentType: 'text/plain', body: endless() })
-  const broker = await memoryBroker({ services: answering(answer) })
+  const broker = await Broker.start({ storage: 'memory', port: 0, services: answering(answer) })
   const page = talk(broker.port, ['GET / HTTP/1.0\r\n\r\n'])
   await begun.promise
   await broker[Symbol.asyncDispose]()

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { BrokerFixture, brokerConfig } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import type { ConnectionRates } from './connection-rates.ts'
@@ -51,58 +50,58 @@ async function limitAddress(client: RawClient, ip: string | null, value: number)
 }
 
 /** How many of these new connections are served at once. */
-async function served(world: StillWorld, host: string, count: number): Promise<number> {
+async function served(fixture: BrokerFixture, host: string, count: number): Promise<number> {
   let sum = 0
   for (let i = 0; i < count; i++) {
-    const client = await world.connect({ host })
+    const client = await fixture.connect({ host })
     client.send(ApiVersions, 3, HELLO)
-    await world.time.settle()
+    await fixture.time.settle()
     if (client.takeFrame() !== null) sum++
   }
   return sum
 }
 
 test('connections beyond the rate are served a little later, in their order, and the last are refused', async () => {
-  await using world = await StillWorld.start({ settings: { [RATE]: '2', 'socket.listen.backlog.size': '2' } })
-  assert.equal(await served(world, 'a', 20), 20)
+  await using fixture = await BrokerFixture.start({ settings: { [RATE]: '2', 'socket.listen.backlog.size': '2' } })
+  assert.equal(await served(fixture, 'a', 20), 20)
   const late: RawClient[] = []
   for (let i = 0; i < 4; i++) {
-    late.push(await world.connect({ host: `late-${i}` }))
+    late.push(await fixture.connect({ host: `late-${i}` }))
     late[i]!.send(ApiVersions, 3, HELLO)
   }
-  await world.time.settle()
+  await fixture.time.settle()
   const states = () =>
     late.map((client) => (client.ended ? 'refused' : client.takeFrame() === null ? 'waits' : 'served'))
   assert.deepEqual(states(), ['waits', 'waits', 'waits', 'refused'])
-  await world.time.run(500)
+  await fixture.time.run(500)
   assert.deepEqual(states(), ['served', 'waits', 'waits', 'refused'])
-  await world.time.run(1000)
+  await fixture.time.run(1000)
   assert.equal(states()[1], 'served')
 })
 
 test('an address beyond its quota is not served, and is closed later; others notice nothing', async () => {
-  await using world = await StillWorld.start()
-  const admin = await world.connect({ host: '10.0.0.9' })
+  await using fixture = await BrokerFixture.start()
+  const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, '10.0.0.1', 1)
-  assert.equal(await served(world, '10.0.0.1', 12), 10)
-  const refused = await world.connect({ host: '10.0.0.1' })
+  assert.equal(await served(fixture, '10.0.0.1', 12), 10)
+  const refused = await fixture.connect({ host: '10.0.0.1' })
   refused.send(ApiVersions, 3, HELLO)
-  await world.time.run(900)
+  await fixture.time.run(900)
   assert.deepEqual([refused.takeFrame(), refused.ended], [null, false])
-  await world.time.run(200)
+  await fixture.time.run(200)
   assert.equal(refused.ended, true)
-  assert.equal(await served(world, '10.0.0.2', 30), 30)
-  await world.time.run(10_000)
-  assert.equal(await served(world, '10.0.0.1', 1), 1, 'refused connections do not count')
+  assert.equal(await served(fixture, '10.0.0.2', 30), 30)
+  await fixture.time.run(10_000)
+  assert.equal(await served(fixture, '10.0.0.1', 1), 1, 'refused connections do not count')
 })
 
 test('each other address has the default quota, and an address is the same however it is written', async () => {
-  await using world = await StillWorld.start()
-  const admin = await world.connect({ host: '10.0.0.9' })
+  await using fixture = await BrokerFixture.start()
+  const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, null, 1)
   await limitAddress(admin, '0:0:0:0:0:0:0:1', 2)
-  assert.deepEqual([await served(world, '10.0.0.1', 12), await served(world, '10.0.0.2', 12)], [10, 10])
-  assert.equal(await served(world, '::1', 22), 20)
+  assert.deepEqual([await served(fixture, '10.0.0.1', 12), await served(fixture, '10.0.0.2', 12)], [10, 10])
+  assert.equal(await served(fixture, '::1', 22), 20)
 })
 
 test('a host has its quota by its name', async () => {

@@ -13,7 +13,7 @@ const second = selfSigned('second')
 const START_MS = new X509Certificate(chain).validFromDate.getTime()
 const PATH = '/certificates/own.pem'
 
-function world(settings: Readonly<Record<string, string>>, isBetweenBrokers = false) {
+function fixture(settings: Readonly<Record<string, string>>, isBetweenBrokers = false) {
   const [time, logger] = [new FakeTime({ wallMs: START_MS }), new MemoryLogger()]
   const disk = new MemoryDisk({ clock: time })
   const files = { readFile: (path: string) => disk.readFile(path), stat: (path: string) => disk.stat(path) }
@@ -26,7 +26,7 @@ function world(settings: Readonly<Record<string, string>>, isBetweenBrokers = fa
 }
 
 test('a changed certificate is used without a restart, and one that cannot be used changes nothing', async () => {
-  const { time, logger, disk, open } = world({ 'ssl.keystore.location': PATH })
+  const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   const before = tls.settings
   await time.run(CERTIFICATE_CHECK_MS)
@@ -46,7 +46,7 @@ test('a changed certificate is used without a restart, and one that cannot be us
 
 test('a certificate that OpenSSL refuses does not replace the one in use, and no listener opens with it', async () => {
   const weak = weakIdentity()
-  const { time, logger, disk, open } = world({ 'ssl.keystore.location': PATH })
+  const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   disk.replaceFile(PATH, Buffer.from(weak.key + weak.chain))
   await time.run(CERTIFICATE_CHECK_MS * 3)
@@ -57,15 +57,19 @@ test('a certificate that OpenSSL refuses does not replace the one in use, and no
 
 test('a trust store is read only if clients or other brokers show certificates', () => {
   const missing = { 'ssl.keystore.location': PATH, 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': '/no.pem' }
-  using tls = world(missing).open()
+  using tls = fixture(missing).open()
   assert.equal(tls.settings.trusted, null)
-  assert.throws(world({ ...missing, 'ssl.client.auth': 'requested' }).open, /no\.pem/)
-  assert.throws(world(missing, true).open, /no\.pem/)
+  assert.throws(fixture({ ...missing, 'ssl.client.auth': 'requested' }).open, /no\.pem/)
+  assert.throws(fixture(missing, true).open, /no\.pem/)
 })
 
 test('files that are still being written are not used yet', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': '/certificates/trusted.pem' }
-  const { time, disk, logger, open } = world({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required', ...trust })
+  const { time, disk, logger, open } = fixture({
+    'ssl.keystore.location': PATH,
+    'ssl.client.auth': 'required',
+    ...trust,
+  })
   disk.replaceFile('/certificates/trusted.pem', Buffer.from(chain + second.chain))
   using tls = open()
   const before = tls.settings
@@ -82,7 +86,7 @@ test('files that are still being written are not used yet', async () => {
 })
 
 test('files that are out of reach for a while change nothing', async () => {
-  const { time, logger, disk, files, open } = world({ 'ssl.keystore.location': PATH })
+  const { time, logger, disk, files, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   files.stat = files.readFile = () => {
     throw new DiskError('Cannot reach the certificates', 'EACCES')
@@ -99,7 +103,7 @@ test('files that are out of reach for a while change nothing', async () => {
 
 test('an expired certificate is told once, and does not replace a valid one', async () => {
   const long = longLived()
-  const { time, logger, disk, open } = world({ 'ssl.keystore.location': PATH })
+  const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   time.jumpWall(10 * 86_400_000)
   await time.run(CERTIFICATE_CHECK_MS * 3)
@@ -117,20 +121,20 @@ test('an expired certificate is told once, and does not replace a valid one', as
 
 test('brokers that would not accept each other do not get so far', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': chain }
-  const { time, logger, disk, open } = world({ 'ssl.keystore.location': PATH, ...trust }, true)
+  const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
   using tls = open()
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, chain)
   assert.match(logger.lines[0]!.message, /keeps its old certificates: .*ssl.truststore lacks the authority/)
   assert.throws(open, /lacks the authority/)
-  assert.throws(world({ 'ssl.keystore.location': PATH }, true).open, /lacks the authority/)
+  assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the authority/)
 })
 
 test('a broker that alone has certificates of a new authority says so, and with both authorities nothing', async () => {
   const trusted = '/certificates/trusted.pem'
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': trusted }
-  const { time, logger, disk, open } = world({ 'ssl.keystore.location': PATH, ...trust }, true)
+  const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
   const change = async (own: typeof second, authorities: string): Promise<string[]> => {
     const before = logger.lines.length
     disk.replaceFile(PATH, Buffer.from(own.key + own.chain))
@@ -157,7 +161,7 @@ for (const [purpose, clientAuth, told] of [
   test(`a certificate for ${purpose} and ssl.client.auth=${clientAuth} ${told ? 'do not' : ''} serve between brokers`, () => {
     const own = identityFor(purpose)
     const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain }
-    const { disk, open } = world({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth, ...trust }, true)
+    const { disk, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth, ...trust }, true)
     disk.replaceFile(PATH, Buffer.from(own.key + own.chain))
     if (told !== null) assert.throws(open, told)
     else open()[Symbol.dispose]()
@@ -165,17 +169,17 @@ for (const [purpose, clientAuth, told] of [
 }
 
 test('a listener that wants certificates of nobody in particular says so', () => {
-  const { logger, open } = world({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required' })
+  const { logger, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required' })
   using _ = open()
   assert.match(logger.lines[0]!.message, /any public authority/)
 })
 
 test('a listener has its own settings before those of all listeners', () => {
   const own = { 'listener.name.front.ssl.keystore.location': PATH, 'listener.name.front.ssl.client.auth': 'required' }
-  using tls = world({ 'ssl.keystore.location': '/nowhere', ...own }).open()
+  using tls = fixture({ 'ssl.keystore.location': '/nowhere', ...own }).open()
   assert.equal(tls.settings.clientCertificate, 'required')
 })
 
 test('a listener without a certificate does not open', () => {
-  assert.throws(world({}).open, (error) => error instanceof ConfigError && /"FRONT" with TLS/.test(error.message))
+  assert.throws(fixture({}).open, (error) => error instanceof ConfigError && /"FRONT" with TLS/.test(error.message))
 })

@@ -8,8 +8,15 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
-import { batchOf, fetchRequest, produceOne, produceRequest, StillWorld } from '../testing/broker-fixture.ts'
-import { brokerConfig, memoryBroker } from '../testing/memory-broker.ts'
+import { Broker } from '../broker.ts'
+import {
+  BrokerFixture,
+  batchOf,
+  brokerConfig,
+  fetchRequest,
+  produceOne,
+  produceRequest,
+} from '../testing/broker-fixture.ts'
 import { RawClient, requestBytes } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { BrokerListener, ClientLog, type ListenerOptions, WARNINGS_MAX, WARNINGS_PER_SECOND } from './listener.ts'
@@ -22,36 +29,36 @@ async function isServed(client: RawClient): Promise<boolean> {
 }
 
 test('connections are served up to the limit, and the next is closed until another has left', async () => {
-  await using world = await StillWorld.start({ settings: { 'max.connections': '3' } })
+  await using fixture = await BrokerFixture.start({ settings: { 'max.connections': '3' } })
   const clients: RawClient[] = []
-  for (let i = 0; i < 3; i++) clients.push(await world.connect({ host: `client-${i}` }))
+  for (let i = 0; i < 3; i++) clients.push(await fixture.connect({ host: `client-${i}` }))
   for (const client of clients) assert.equal(await isServed(client), true)
-  const refused = await world.connect({ host: 'late' })
-  await world.time.settle()
+  const refused = await fixture.connect({ host: 'late' })
+  await fixture.time.settle()
   assert.equal(refused.ended, true)
-  assert.match(world.logger.lines.at(-1)!.message, /Refused a connection of late: max\.connections=3 are open/)
+  assert.match(fixture.logger.lines.at(-1)!.message, /Refused a connection of late: max\.connections=3 are open/)
   clients[0]![Symbol.dispose]()
-  await world.time.settle()
-  assert.equal(await isServed(await world.connect({ host: 'late' })), true)
+  await fixture.time.settle()
+  assert.equal(await isServed(await fixture.connect({ host: 'late' })), true)
 })
 
 test('a lower limit closes the connections that were not used for the longest time', async () => {
-  await using world = await StillWorld.start()
-  const clients = await Promise.all(Array.from({ length: 4 }, () => world.connect()))
+  await using fixture = await BrokerFixture.start()
+  const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()))
   for (const client of [...clients].reverse()) {
-    await world.time.run(1000)
+    await fixture.time.run(1000)
     assert.equal(await isServed(client), true)
   }
   const configs = [{ name: 'max.connections', configOperation: 0, value: '2' }]
   const resources = [{ resourceType: 4, resourceName: '', configs }]
   const { responses } = await clients[0]!.ask(IncrementalAlterConfigs, 1, { resources, validateOnly: false })
   assert.equal(responses[0]!.errorCode, 0)
-  await world.time.settle()
+  await fixture.time.settle()
   assert.deepEqual(
     clients.map(({ ended }) => ended),
     [false, false, true, true],
   )
-  assert.ok(world.logger.lines.some(({ message }) => /Closed connections beyond max\.connections/.test(message)))
+  assert.ok(fixture.logger.lines.some(({ message }) => /Closed connections beyond max\.connections/.test(message)))
 })
 
 test('a broker gets its connection although clients have all, and one of them loses its own', async () => {
@@ -61,12 +68,12 @@ test('a broker gets its connection although clients have all, and one of them lo
     'inter.broker.listener.name': 'BROKERS',
     'max.connections': '2',
   }
-  await using world = await StillWorld.start({ settings })
-  const clients = [await world.connect(), await world.connect()]
-  await world.time.run(1000)
+  await using fixture = await BrokerFixture.start({ settings })
+  const clients = [await fixture.connect(), await fixture.connect()]
+  await fixture.time.run(1000)
   assert.equal(await isServed(clients[0]!), true)
-  const connecting = world.network.join('other').connect({ host: 'broker', port: 9093, timeoutMs: 1000 })
-  const other = new RawClient(await world.time.until(connecting), { pump: () => world.time.settle() })
+  const connecting = fixture.network.join('other').connect({ host: 'broker', port: 9093, timeoutMs: 1000 })
+  const other = new RawClient(await fixture.time.until(connecting), { pump: () => fixture.time.settle() })
   assert.equal(await isServed(other), true)
   assert.deepEqual(
     clients.map(({ ended }) => ended),
@@ -138,44 +145,44 @@ test('connections that could not be accepted are logged once a second', async ()
 })
 
 test('a connection with half a request and no progress is closed if others wait for memory', async () => {
-  await using world = await StillWorld.start({ settings: { 'connections.max.idle.ms': '-1' } })
-  const [holder, other] = [await world.connect(), await world.connect()]
+  await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1' } })
+  const [holder, other] = [await fixture.connect(), await fixture.connect()]
   const announced = Buffer.alloc(6)
   announced.writeInt32BE(100 * 1024 * 1024)
   holder.write(announced)
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   assert.equal(holder.ended, false, 'nobody waits')
   other.write(announced)
-  await world.time.run(21_000)
+  await fixture.time.run(21_000)
   assert.deepEqual([holder.ended, other.ended], [true, false])
-  assert.equal(await isServed(await world.connect()), true)
+  assert.equal(await isServed(await fixture.connect()), true)
 })
 
 test('a client that has stopped to read is closed if others wait for memory, and then they get their records', async () => {
   const [memoryBytes, settings] = [32 * 1_048_576, { 'connections.max.idle.ms': '-1' }]
-  await using world = await StillWorld.start({ memoryBytes, settings })
-  const producer = await world.connect()
-  await world.createTopic(producer, 't', { partitions: 2 })
+  await using fixture = await BrokerFixture.start({ memoryBytes, settings })
+  const producer = await fixture.connect()
+  await fixture.createTopic(producer, 't', { partitions: 2 })
   const records = batchOf({ records: [{ value: Buffer.alloc(900_000) }] })
   for (let i = 0; i < 10; i++) await produceOne(producer, records)
-  const stopped = await Promise.all(Array.from({ length: 4 }, () => world.connect()))
+  const stopped = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()))
   for (const client of stopped) {
     client.pause()
     client.send(Fetch, 12, fetchRequest())
   }
-  await world.time.run(60_000)
-  const closed = () => world.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length
+  await fixture.time.run(60_000)
+  const closed = () => fixture.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length
   assert.equal(closed(), 0, 'nobody waits')
-  const reader = await world.connect()
+  const reader = await fixture.connect()
   reader.send(Fetch, 12, fetchRequest())
-  const leaving = await world.connect()
+  const leaving = await fixture.connect()
   const [empty, full] = [1, 0].map((partition) => fetchRequest({ partition }).topics![0]!.partitions![0]!)
   leaving.send(Fetch, 12, { ...fetchRequest(), topics: [{ topic: 't', partitions: [empty!, full!] }] })
-  await world.time.settle()
+  await fixture.time.settle()
   leaving[Symbol.dispose]()
-  await world.time.run(21_000)
+  await fixture.time.run(21_000)
   assert.deepEqual(
-    world.logger.lines.filter(({ level }) => level === 'error'),
+    fixture.logger.lines.filter(({ level }) => level === 'error'),
     [],
   )
   assert.ok(closed() > 0)
@@ -184,78 +191,78 @@ test('a client that has stopped to read is closed if others wait for memory, and
 })
 
 test('records behind a request that waits for hours do not keep the others from theirs', async () => {
-  await using world = await StillWorld.start({ memoryBytes: 32 * 1_048_576 })
-  const producer = await world.connect()
-  for (const topic of ['t', 'quiet']) await world.createTopic(producer, topic)
+  await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576 })
+  const producer = await fixture.connect()
+  for (const topic of ['t', 'quiet']) await fixture.createTopic(producer, topic)
   const records = batchOf({ records: [{ value: Buffer.alloc(900_000) }] })
   for (let i = 0; i < 10; i++) await produceOne(producer, records)
-  const holders = await Promise.all(Array.from({ length: 4 }, () => world.connect()))
+  const holders = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()))
   for (const client of holders) {
     client.send(Fetch, 12, fetchRequest({ topic: 'quiet', maxWaitMs: 36_000_000 }))
     client.send(Fetch, 12, fetchRequest())
   }
-  await world.time.run(60_000)
+  await fixture.time.run(60_000)
   assert.ok(
     holders.every(({ ended }) => !ended),
     'nobody waits',
   )
-  const reader = await world.connect()
+  const reader = await fixture.connect()
   reader.send(Fetch, 12, fetchRequest())
-  await world.time.run(21_000)
+  await fixture.time.run(21_000)
   const reply = await reader.receive(Fetch, 12)
   assert.ok((reply!.responses[0]!.partitions[0]!.records as Buffer).length > 900_000)
 })
 
 test('a client has ten seconds to take something of its reply, however short the allowed idle time is', async () => {
   const settings = { 'connections.max.idle.ms': '5000' }
-  await using world = await StillWorld.start({ memoryBytes: 32 * 1_048_576, settings })
-  const producer = await world.connect()
-  await world.createTopic(producer, 't')
+  await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576, settings })
+  const producer = await fixture.connect()
+  await fixture.createTopic(producer, 't')
   const records = batchOf({ records: [{ value: Buffer.alloc(900_000) }] })
   for (let i = 0; i < 10; i++) await produceOne(producer, records)
-  const clients = await Promise.all(Array.from({ length: 5 }, () => world.connect()))
+  const clients = await Promise.all(Array.from({ length: 5 }, () => fixture.connect()))
   for (const client of clients) {
     client.pause()
     client.send(Fetch, 12, fetchRequest())
   }
-  await world.time.run(4_000)
-  assert.equal(world.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length, 0)
+  await fixture.time.run(4_000)
+  assert.equal(fixture.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length, 0)
 })
 
 test('connections are limited by address, with exceptions', async () => {
   const settings = { 'max.connections.per.ip': '2', 'max.connections.per.ip.overrides': '10.0.0.9:1' }
-  await using world = await StillWorld.start({ settings })
+  await using fixture = await BrokerFixture.start({ settings })
   for (const [host, allowed] of [
     ['10.0.0.1', 2],
     ['10.0.0.2', 2],
     ['10.0.0.9', 1],
   ] as const) {
-    for (let i = 0; i < allowed; i++) assert.equal(await isServed(await world.connect({ host })), true, host)
-    const refused = await world.connect({ host })
-    await world.time.settle()
+    for (let i = 0; i < allowed; i++) assert.equal(await isServed(await fixture.connect({ host })), true, host)
+    const refused = await fixture.connect({ host })
+    await fixture.time.settle()
     assert.equal(refused.ended, true, host)
   }
 })
 
 test('an idle connection is closed, but not one that waits for a reply', async () => {
-  await using world = await StillWorld.start({ settings: { 'connections.max.idle.ms': '10000' } })
-  const [idle, used, waiting] = [await world.connect(), await world.connect(), await world.connect()]
-  await world.createTopic(used, 't')
+  await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
+  const [idle, used, waiting] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
+  await fixture.createTopic(used, 't')
   for (const client of [idle, used, waiting]) assert.equal(await isServed(client), true)
   waiting.send(Fetch, 12, { ...fetchRequest(), maxWaitMs: 60_000 })
   for (let second = 0; second < 9; second++) {
-    await world.time.run(1000)
+    await fixture.time.run(1000)
     assert.equal(await isServed(used), true)
   }
   assert.equal(idle.ended, false)
-  await world.time.run(2001)
+  await fixture.time.run(2001)
   assert.deepEqual([idle.ended, used.ended, waiting.ended], [true, false, false])
 })
 
 test('a request or reply may take longer than a connection may be idle, as long as it moves', async () => {
-  await using world = await StillWorld.start({ settings: { 'connections.max.idle.ms': '10000' } })
-  const [sending, reading, stopped] = [await world.connect(), await world.connect(), await world.connect()]
-  await world.createTopic(sending, 't')
+  await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
+  const [sending, reading, stopped] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
+  await fixture.createTopic(sending, 't')
   const records = batchOf({ records: [{ value: Buffer.alloc(900_000) }] })
   for (let i = 0; i < 8; i++) await produceOne(sending, records)
   for (const client of [reading, stopped]) {
@@ -266,9 +273,9 @@ test('a request or reply may take longer than a connection may be idle, as long 
   const pieceBytes = Math.ceil(request.length / 25)
   for (let second = 0; second < 25; second++) {
     sending.write(request.subarray(second * pieceBytes, (second + 1) * pieceBytes))
-    await world.time.run(1000)
+    await fixture.time.run(1000)
     reading.resume()
-    world.time.turn()
+    fixture.time.turn()
     reading.pause()
   }
   assert.deepEqual([sending.ended, reading.ended], [false, false])
@@ -280,33 +287,33 @@ test('a request or reply may take longer than a connection may be idle, as long 
 })
 
 test('a stopping broker answers requests in flight, ends long polls and closes every connection', async () => {
-  const world = await StillWorld.start()
-  const [polling, idle] = [await world.connect(), await world.connect()]
-  await world.createTopic(polling, 't')
+  const fixture = await BrokerFixture.start()
+  const [polling, idle] = [await fixture.connect(), await fixture.connect()]
+  await fixture.createTopic(polling, 't')
   polling.send(Fetch, 12, { ...fetchRequest(), maxWaitMs: 60_000 })
-  await world.time.settle()
-  const before = world.time.monotonicMs()
-  await world[Symbol.asyncDispose]()
+  await fixture.time.settle()
+  const before = fixture.time.monotonicMs()
+  await fixture[Symbol.asyncDispose]()
   assert.deepEqual([polling.ended, idle.ended], [true, true])
-  assert.ok(world.time.monotonicMs() - before < 3000, 'nobody had to be waited for')
-  assert.equal(world.network.openEnds, 0)
+  assert.ok(fixture.time.monotonicMs() - before < 3000, 'nobody had to be waited for')
+  assert.equal(fixture.network.openEnds, 0)
 })
 
 test('a stopping broker waits only a limited time for a client that does not read its replies', async () => {
-  const world = await StillWorld.start()
-  const client = await world.connect()
+  const fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
   client.pause()
   client.write(Buffer.alloc(1))
-  await world.time.settle()
-  const before = world.time.monotonicMs()
+  await fixture.time.settle()
+  const before = fixture.time.monotonicMs()
   for (let i = 0; i < 2000; i++) client.send(ApiVersions, 4, HELLO)
-  await world.time.settle()
-  await world[Symbol.asyncDispose]()
-  assert.ok(world.time.monotonicMs() - before <= 3100)
+  await fixture.time.settle()
+  await fixture[Symbol.asyncDispose]()
+  assert.ok(fixture.time.monotonicMs() - before <= 3100)
 })
 
 test('connections over real sockets are served, refused beyond the limit, and closed by a stopping broker', async () => {
-  const broker = await memoryBroker({ settings: { 'max.connections.per.ip': '2' } })
+  const broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'max.connections.per.ip': '2' } })
   const clients = [await RawClient.connect(broker.port), await RawClient.connect(broker.port)]
   for (const client of clients) assert.equal(await isServed(client), true)
   const refused = await RawClient.connect(broker.port)

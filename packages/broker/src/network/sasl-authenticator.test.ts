@@ -13,8 +13,7 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { allowAll } from '../security/authorizer.ts'
 import { LoginError, type SaslMechanism } from '../security/sasl/mechanism.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { BrokerFixture, brokerConfig } from '../testing/broker-fixture.ts'
 import { RawClient } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { BrokerListener, HALF_LOGIN_MS_MAX, type ListenerOptions } from './listener.ts'
@@ -29,7 +28,7 @@ const SETTINGS = {
 }
 const METADATA = { topics: [] }
 
-const startWorld = (more = {}) => StillWorld.start({ settings: { ...SETTINGS, ...more } })
+const startFixture = (more = {}) => BrokerFixture.start({ settings: { ...SETTINGS, ...more } })
 /** Refusals come after connection.failed.authentication.delay.ms. */
 const DELAY_MS = 100
 const token = (password: string) => Buffer.from(`\0alice\0${password}`)
@@ -46,8 +45,8 @@ async function logIn(client: RawClient, version = 2) {
 
 for (const version of [0, 1, 2]) {
   test(`a client that logs in with version ${version} is served`, async () => {
-    await using world = await startWorld()
-    const client = await world.connect()
+    await using fixture = await startFixture()
+    const client = await fixture.connect()
     assert.equal(
       (await client.ask(ApiVersions, 3, { clientSoftwareName: 'a', clientSoftwareVersion: '1' })).errorCode,
       0,
@@ -61,48 +60,48 @@ for (const version of [0, 1, 2]) {
 }
 
 test('a wrong password is refused after a while, and the log names the user without the password', async () => {
-  await using world = await startWorld()
-  const client = await world.connect({ host: 'laptop' })
+  await using fixture = await startFixture()
+  const client = await fixture.connect({ host: 'laptop' })
   await begin(client)
   client.send(SaslAuthenticate, 2, { authBytes: token('hush-hash') })
-  await world.time.run(DELAY_MS - 1)
+  await fixture.time.run(DELAY_MS - 1)
   assert.equal(client.takeFrame(), null)
-  await world.time.run(1)
+  await fixture.time.run(1)
   const refusal = await client.receive(SaslAuthenticate, 2)
   assert.equal(errorName(refusal!.errorCode), 'SASL_AUTHENTICATION_FAILED')
   assert.match(refusal!.errorMessage!, /Invalid username or password/)
   assert.equal(await client.call(Metadata, 4, METADATA), null)
-  const lines = world.logger.lines.map(({ message }) => message)
+  const lines = fixture.logger.lines.map(({ message }) => message)
   assert.ok(lines.includes('Refused the login of user "alice" at laptop'), lines.join('\n'))
-  assert.doesNotMatch(JSON.stringify(world.logger.lines), /hush/)
+  assert.doesNotMatch(JSON.stringify(fixture.logger.lines), /hush/)
 })
 
 test('before the login a client can ask for nothing else', async () => {
-  await using world = await startWorld()
-  assert.equal(await (await world.connect()).call(Metadata, 4, METADATA), null)
-  const early = await world.connect()
+  await using fixture = await startFixture()
+  assert.equal(await (await fixture.connect()).call(Metadata, 4, METADATA), null)
+  const early = await fixture.connect()
   assert.equal(await early.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
 test('a request between the messages of a login is refused with its own error, and ends the connection', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await begin(client)
   client.send(ListGroups, 1, {})
-  await world.time.run(DELAY_MS)
+  await fixture.time.run(DELAY_MS)
   assert.equal(errorName((await client.receive(ListGroups, 1))!.errorCode), 'ILLEGAL_SASL_STATE')
   assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
 test('an unknown mechanism is answered with the known ones', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   client.send(SaslHandshake, 1, { mechanism: 'GSSAPI' })
-  await world.time.run(DELAY_MS)
+  await fixture.time.run(DELAY_MS)
   const refusal = await client.receive(SaslHandshake, 1)
   assert.deepEqual([errorName(refusal!.errorCode), refusal!.mechanisms], ['UNSUPPORTED_SASL_MECHANISM', ['PLAIN']])
   assert.equal(await client.call(SaslHandshake, 1, { mechanism: 'PLAIN' }), null)
-  const told = world.logger.lines.filter(({ message }) => message.includes('Refused the login'))
+  const told = fixture.logger.lines.filter(({ message }) => message.includes('Refused the login'))
   assert.match(
     told.map(({ message }) => message).join('\n'),
     /^.* at [^\n]*: it asks for "GSSAPI", but there is PLAIN$/,
@@ -154,30 +153,30 @@ for (const [what, next] of [
 }
 
 test('tokens without headers follow version 0 of the handshake', async () => {
-  await using world = await startWorld()
+  await using fixture = await startFixture()
   const frame = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0, 0, 0, bytes.length]), bytes])
-  const client = await world.connect()
+  const client = await fixture.connect()
   await begin(client, 0)
   client.write(frame(token(PASSWORD)))
   assert.equal((await client.frame())?.length, 0)
   assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
-  const other = await world.connect()
+  const other = await fixture.connect()
   await begin(other, 0)
   other.write(frame(token('wrong')))
-  await world.time.run(DELAY_MS)
+  await fixture.time.run(DELAY_MS)
   assert.equal(await other.frame(), null)
 })
 
 test('before the login frames are small and time is short', async () => {
-  await using world = await startWorld()
-  const large = await world.connect()
+  await using fixture = await startFixture()
+  const large = await fixture.connect()
   large.write(Buffer.from([0, 8, 0, 1]))
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(large.ended, true)
-  const [silent, served] = [await world.connect(), await world.connect()]
+  const [silent, served] = [await fixture.connect(), await fixture.connect()]
   await logIn(served)
   served.write(Buffer.from([0, 8, 0, 1]))
-  await world.time.run(3 * LOGIN_MS_MAX)
+  await fixture.time.run(3 * LOGIN_MS_MAX)
   assert.deepEqual([silent.ended, served.ended], [true, false])
 })
 
@@ -213,42 +212,45 @@ test('the time for a login begins when the broker serves', async () => {
 })
 
 test('half requests of strangers keep others from logging in for a moment only', async () => {
-  await using world = await startWorld()
-  for (let i = 0; i < 20; i++) (await world.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  for (let i = 0; i < 20; i++) (await fixture.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
+  const client = await fixture.connect()
   const header = { correlationId: 7, clientId: 'test' }
   const bytes = Buffer.concat(encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }))
   client.write(bytes.subarray(0, 10))
-  await world.time.settle()
+  await fixture.time.settle()
   client.write(bytes.subarray(10))
-  await world.time.run(HALF_LOGIN_MS_MAX)
+  await fixture.time.run(HALF_LOGIN_MS_MAX)
   assert.equal((await client.receive(SaslHandshake, 1))?.errorCode, 0)
   assert.equal((await client.ask(SaslAuthenticate, 2, { authBytes: token(PASSWORD) })).errorCode, 0)
 })
 
 test('half requests of a stranger keep nobody at another address from logging in', async () => {
-  await using world = await startWorld()
-  for (let i = 0; i < 40; i++) (await world.connect({ host: 'stranger' })).write(Buffer.from([0, 7, 0, 0, 0]))
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  for (let i = 0; i < 40; i++) (await fixture.connect({ host: 'stranger' })).write(Buffer.from([0, 7, 0, 0, 0]))
+  const client = await fixture.connect()
   const header = { correlationId: 7, clientId: 'test' }
   const bytes = Buffer.concat(encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }))
   for (const part of [bytes.subarray(0, 10), bytes.subarray(10)]) {
     client.write(part)
-    await world.time.settle()
+    await fixture.time.settle()
   }
   assert.notEqual(client.takeFrame(), null)
 })
 
 test('half requests of clients that have not logged in keep no other client waiting', async () => {
-  await using world = await startWorld({ 'socket.request.max.bytes': '1000000', 'queued.max.request.bytes': '1000000' })
-  const served = await world.connect()
+  await using fixture = await startFixture({
+    'socket.request.max.bytes': '1000000',
+    'queued.max.request.bytes': '1000000',
+  })
+  const served = await fixture.connect()
   await logIn(served)
-  for (let i = 0; i < 3; i++) (await world.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
-  await world.time.settle()
+  for (let i = 0; i < 3; i++) (await fixture.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
+  await fixture.time.settle()
   const whole = encodeRequest(Metadata, 4, { correlationId: 7, clientId: 'test' }, METADATA)
   const bytes = Buffer.concat(whole)
   served.write(bytes.subarray(0, 10))
-  await world.time.settle()
+  await fixture.time.settle()
   served.write(bytes.subarray(10))
   assert.equal((await served.receive(Metadata, 4))?.brokers.length, 1)
 })

@@ -10,7 +10,7 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { ScramClient } from '@ottla/protocol/sasl'
 import { introduction } from '../cluster/commands/introduction.ts'
-import { StillWorld } from '../testing/broker-fixture.ts'
+import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const SESSION_MS = 60_000
@@ -20,8 +20,8 @@ const SETTINGS = {
   'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256',
   'listener.name.plaintext.plain.sasl.jaas.config': `a.PlainLoginModule required user_alice="a" user_bob="b";`,
 }
-const startWorld = (more: Record<string, string> = { 'connections.max.reauth.ms': `${SESSION_MS}` }) =>
-  StillWorld.start({ settings: { ...SETTINGS, ...more } })
+const startFixture = (more: Record<string, string> = { 'connections.max.reauth.ms': `${SESSION_MS}` }) =>
+  BrokerFixture.start({ settings: { ...SETTINGS, ...more } })
 
 const handshake = async (client: RawClient, mechanism = 'PLAIN') =>
   errorName((await client.ask(SaslHandshake, 1, { mechanism })).errorCode)
@@ -32,67 +32,67 @@ async function logIn(client: RawClient, version = 2) {
 }
 
 test('a client is told how long its session lasts, and is cut off when it asks after the end', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   assert.equal((await logIn(client)).sessionLifetimeMs, SESSION_MS)
-  await world.time.run(SESSION_MS - 1)
+  await fixture.time.run(SESSION_MS - 1)
   assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
-  await world.time.run(2)
+  await fixture.time.run(2)
   assert.equal(client.ended, false)
   assert.equal(await client.call(Metadata, 4, METADATA), null)
 })
 
 test('the session of an old client, which cannot be told of its end, ends too', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client, 0)
-  await world.time.run(SESSION_MS + 1)
+  await fixture.time.run(SESSION_MS + 1)
   assert.equal(await client.call(ApiVersions, 0, {}), null)
 })
 
 test('a client that logs in again before or after the end is served on the same connection', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
   for (const waitMs of [SESSION_MS / 2, SESSION_MS - 1, 2 * SESSION_MS]) {
-    await world.time.run(waitMs)
+    await fixture.time.run(waitMs)
     assert.equal((await logIn(client)).sessionLifetimeMs, SESSION_MS)
     assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
   }
 })
 
 test('a client can log in again once a second', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
   await logIn(client)
   assert.equal(await handshake(client), 'ILLEGAL_SASL_STATE')
-  await world.time.run(999)
+  await fixture.time.run(999)
   assert.equal(await handshake(client), 'ILLEGAL_SASL_STATE')
-  await world.time.run(1)
+  await fixture.time.run(1)
   assert.equal((await logIn(client)).errorCode, 0)
 })
 
 test('the session of a broker does not end: it has shown more than a password', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
-  const entries = [...world.content.entries].map(([key, entry]) => ({ key, ...entry }))
+  const entries = [...fixture.content.entries].map(([key, entry]) => ({ key, ...entry }))
   const requestPrincipal = introduction(imageOf({ entries, revision: 1_000 }), { from: 1, to: 1 })
   const nothing = Buffer.alloc(0)
   const proof = { requestData: nothing, requestPrincipal, clientHostAddress: nothing }
   assert.equal((await client.ask(Envelope, 0, proof)).errorCode, 0)
-  await world.time.run(SESSION_MS + 1)
+  await fixture.time.run(SESSION_MS + 1)
   assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
 })
 
 test('nobody becomes another user by logging in again', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
   assert.equal(await handshake(client), 'NONE')
   client.send(SaslAuthenticate, 2, { authBytes: Buffer.from('\0bob\0b') })
-  await world.time.run(100)
+  await fixture.time.run(100)
   const { errorCode, errorMessage } = (await client.receive(SaslAuthenticate, 2))!
   assert.equal(errorName(errorCode), 'SASL_AUTHENTICATION_FAILED')
   assert.equal(errorMessage, 'Cannot change principals during re-authentication from User.alice: User.bob')
@@ -100,8 +100,8 @@ test('nobody becomes another user by logging in again', async () => {
 })
 
 test('a client that logs in again with another mechanism is cut off after the handshake', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
   assert.equal(await handshake(client, 'SCRAM-SHA-256'), 'NONE')
   const first = new ScramClient('SCRAM-SHA-256', { username: 'alice', password: 'a', nonce: 'n' }).first()
@@ -109,12 +109,12 @@ test('a client that logs in again with another mechanism is cut off after the ha
 })
 
 test('while it logs in again, a client can ask for nothing else', async () => {
-  await using world = await startWorld()
-  const client = await world.connect()
+  await using fixture = await startFixture()
+  const client = await fixture.connect()
   await logIn(client)
   assert.equal(await handshake(client), 'NONE')
   client.send(ListGroups, 1, {})
-  await world.time.run(100)
+  await fixture.time.run(100)
   assert.equal(errorName((await client.receive(ListGroups, 1))!.errorCode), 'ILLEGAL_SASL_STATE')
   assert.equal(await client.call(Metadata, 4, METADATA), null)
 })
@@ -128,10 +128,10 @@ test('the time of a session can be set for a listener, and for one mechanism the
     [{ [all]: '5000', [mechanism]: '0' }, 0],
     [{}, 0],
   ] as const) {
-    await using world = await startWorld(settings)
-    const client = await world.connect()
+    await using fixture = await startFixture(settings)
+    const client = await fixture.connect()
     assert.equal((await logIn(client)).sessionLifetimeMs, expected)
     if (expected === 0) assert.equal(await handshake(client), 'ILLEGAL_SASL_STATE')
   }
-  await assert.rejects(startWorld({ [listener]: '1h' }), /connections\.max\.reauth\.ms=1h: expected a whole number/)
+  await assert.rejects(startFixture({ [listener]: '1h' }), /connections\.max\.reauth\.ms=1h: expected a whole number/)
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { brokerConfig } from '../testing/memory-broker.ts'
+import { brokerConfig } from '../testing/broker-fixture.ts'
 import { logSettings, partitionRules } from './topic-rules.ts'
 
 const config = brokerConfig({ 'message.max.bytes': '5000', 'log.segment.bytes': '2000000' })

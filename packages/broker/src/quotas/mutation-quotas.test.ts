@@ -10,7 +10,7 @@ const STRICT = { user: 'a', clientId: 'c', isStrict: true }
 const PATIENT = { ...STRICT, isStrict: false }
 
 /** Each client may create and delete this many partitions in a second. */
-function world(perSecond: number, entity: QuotaEntity = { user: null }) {
+function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   const time = new FakeTime()
   const quotas = new ClientQuotas({ windows: () => WINDOWS })
   const limit = (value: number) =>
@@ -20,7 +20,7 @@ function world(perSecond: number, entity: QuotaEntity = { user: null }) {
 }
 
 test('the partition that breaks the quota is still created; the next one is refused until the client has paid', async () => {
-  const { time, mutations } = world(2)
+  const { time, mutations } = fixture(2)
   const bill = mutations.billOf(STRICT)
   assert.deepEqual([bill.take(22), bill.take(5), bill.pauseMs], [true, true, 0], '11 windows may be used at once')
   assert.deepEqual([bill.take(1), bill.pauseMs], [false, 2500])
@@ -31,7 +31,7 @@ test('the partition that breaks the quota is still created; the next one is refu
 })
 
 test('a client that knows no such error always gets its partitions, and pauses', async () => {
-  const { time, mutations } = world(2)
+  const { time, mutations } = fixture(2)
   const bill = mutations.billOf(PATIENT)
   assert.deepEqual([bill.take(22), bill.pauseMs], [true, 0])
   assert.deepEqual([bill.take(3), bill.pauseMs], [true, 1500])
@@ -43,14 +43,14 @@ test('a client that knows no such error always gets its partitions, and pauses',
 })
 
 test('clients without a quota create as many partitions as they like', () => {
-  const { mutations } = world(1, { user: 'b' })
+  const { mutations } = fixture(1, { user: 'b' })
   const bill = mutations.billOf(STRICT)
   for (let i = 0; i < 5; i++) assert.equal(bill.take(1_000_000), true)
   assert.equal(bill.pauseMs, 0)
 })
 
 test('a changed quota counts at once, with what was used before', () => {
-  const { limit, mutations } = world(1)
+  const { limit, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(16), true)
   limit(10)
   const bill = mutations.billOf(STRICT)
@@ -58,7 +58,7 @@ test('a changed quota counts at once, with what was used before', () => {
 })
 
 test('what a client owes is forgotten when it has changed nothing for an hour', async () => {
-  const { time, mutations } = world(1)
+  const { time, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(100_000), true)
   await time.run(3_600_000)
   assert.equal(mutations.billOf(STRICT).take(1), false)

@@ -18,9 +18,9 @@ const MEMBERS = ['a', 'b', 'c']
 
 test('a record is due, with one consumer at most, is never lost, and is given up after its count', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
-    const world = new World(seededRandom(seed))
-    for (let step = 0; step < STEPS; step++) world.step()
-    world.failOver()
+    const fixture = new Fixture(seededRandom(seed))
+    for (let step = 0; step < STEPS; step++) fixture.step()
+    fixture.failOver()
   })
 })
 
@@ -36,7 +36,7 @@ interface ModelRecord {
   readonly dueMs: number
 }
 
-class World {
+class Fixture {
   readonly #random: Random
   readonly #rules: DeliveryRules
   readonly #log: readonly LogBatch[]

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ShareWorld } from '../testing/share-fixture.ts'
+import { ShareFixture } from '../testing/share-fixture.ts'
 
 test('a leader whose metadata is behind applies the settings of a new group before it chooses the start offset', async () => {
-  const world = await ShareWorld.open()
-  await world.produce({ count: 3 })
-  world.catchUp = async () => {
-    await world.time.sleep(400)
-    world.configureGroup({ 'share.auto.offset.reset': 'earliest' })
+  const fixture = await ShareFixture.open()
+  await fixture.produce({ count: 3 })
+  fixture.catchUp = async () => {
+    await fixture.time.sleep(400)
+    fixture.configureGroup({ 'share.auto.offset.reset': 'earliest' })
   }
-  assert.deepEqual((await world.consumer('a').fetch({ maxWaitMs: 1_000 })).acquired, ['0-2 x1'])
+  assert.deepEqual((await fixture.consumer('a').fetch({ maxWaitMs: 1_000 })).acquired, ['0-2 x1'])
 })
 
 test('a group that starts at the end gets the records that arrive while the leader catches up with the metadata', async () => {
-  const world = await ShareWorld.open()
-  await world.produce({ count: 3 })
-  world.catchUp = () => world.time.sleep(5_000)
-  const a = world.consumer('a')
+  const fixture = await ShareFixture.open()
+  await fixture.produce({ count: 3 })
+  fixture.catchUp = () => fixture.time.sleep(5_000)
+  const a = fixture.consumer('a')
   await a.fetch()
-  await world.produce({ count: 2 })
+  await fixture.produce({ count: 2 })
   assert.deepEqual((await a.fetch({ maxWaitMs: 6_000 })).acquired, ['3-4 x1'])
 })

@@ -1,6 +1,6 @@
 /**
- * For tests: a whole broker on a disk and a network in memory, in which time stands still until the test moves it. A
- * second life of the broker finds the disk and the metadata of the first.
+ * Starts a whole broker for a test, on a disk and a network in memory. Time advances only when the test advances it. A restarted
+ * broker finds the disk and the metadata of the previous one.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -17,6 +17,8 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { BatchBuilder, type BatchFields, type Codec, type NewRecord } from '@ottla/protocol/records'
 import { Broker } from '../broker.ts'
+import type { BrokerConfig } from '../config.ts'
+import { configFor } from '../start-options.ts'
 import { loadedApis } from './loaded-apis.ts'
 import { RawClient } from './raw-client.ts'
 
@@ -34,14 +36,19 @@ export interface TestBatch extends BatchFields {
   readonly records?: readonly Partial<NewRecord>[]
 }
 
-/** A batch of one record unless told otherwise, stamped with the time at which a world begins. */
+/** A batch of one record unless told otherwise, stamped with the time at which a fixture begins. */
 export function batchOf({ codec = 'none', records = [{}], ...fields }: TestBatch = {}): Buffer {
   const builder = new BatchBuilder({ codec, bytesMax: Number.MAX_SAFE_INTEGER })
   for (const record of records) builder.append({ timestampMs: NOW_MS, key: 'k', value: 'v', ...record })
   return Buffer.from(builder.build(fields))
 }
 
-export interface StillWorldOptions {
+/** The configuration of a broker with these settings, for fixtures of one part. */
+export function brokerConfig(settings: Settings = {}): BrokerConfig {
+  return configFor({ settings }).config
+}
+
+export interface BrokerFixtureOptions {
   readonly settings?: Settings
   /** `holdSyncs` and faults are the test's to set. */
   readonly disk?: MemoryDisk
@@ -51,13 +58,23 @@ export interface StillWorldOptions {
   readonly memoryBytes?: number
   /** The objects of `object.store`. */
   readonly objects?: ObjectStore
-  /** For several worlds that reach each other. They share the time, too. */
+  /** For several fixtures that reach each other. They share the time, too. */
   readonly network?: MemoryNetwork
   /** The name of the broker in the network. */
   readonly host?: string
 }
 
-export class StillWorld implements AsyncDisposable {
+export interface ConnectOptions {
+  /** The name of the client in the network. */
+  readonly host?: string
+  readonly clientId?: string
+  /** Replies may take time: await them in `time.until`. Otherwise a reply must come while no time passes. */
+  readonly isPatient?: boolean
+  /** Timers of 0 ms fire while the client waits for a reply. */
+  readonly firesDueTimers?: boolean
+}
+
+export class BrokerFixture implements AsyncDisposable {
   readonly time: FakeTime
   readonly network: MemoryNetwork
   readonly disk: MemoryDisk
@@ -68,7 +85,7 @@ export class StillWorld implements AsyncDisposable {
   readonly #host: string
   #broker: Broker | null = null
 
-  private constructor(options: StillWorldOptions) {
+  private constructor(options: BrokerFixtureOptions) {
     this.time = options.time ?? new FakeTime({ wallMs: NOW_MS })
     this.network = options.network ?? new MemoryNetwork({ timers: this.time })
     this.#host = options.host ?? BROKER_HOST
@@ -78,29 +95,29 @@ export class StillWorld implements AsyncDisposable {
     this.#settings = options.settings ?? {}
   }
 
-  static async start(options: StillWorldOptions = {}): Promise<StillWorld> {
+  static async start(options: BrokerFixtureOptions = {}): Promise<BrokerFixture> {
     await loadedApis()
-    const world = new StillWorld(options)
-    const { time, disk, logger, network, content, objects } = world
+    const fixture = new BrokerFixture(options)
+    const { time, disk, logger, network, content, objects } = fixture
     const ports = {
       clock: time,
       timers: time,
       random: seededRandom(2),
       logger,
       disk,
-      network: network.join(world.#host),
+      network: network.join(fixture.#host),
       openStore: async () => new MemoryStore({ content }),
       openObjects: async () => objects,
     }
     const { memoryBytes = 2 ** 34 } = options
     const starting = Broker.start({
       storage: 'memory',
-      ...('listeners' in world.#settings ? {} : { port: PORT }),
-      settings: world.#settings,
+      ...('listeners' in fixture.#settings ? {} : { port: PORT }),
+      settings: fixture.#settings,
       ports: { ...ports, memoryBytesMax: () => memoryBytes },
     })
-    world.#broker = await world.time.until(starting)
-    return world
+    fixture.#broker = await fixture.time.until(starting)
+    return fixture
   }
 
   get broker(): Broker {
@@ -108,16 +125,15 @@ export class StillWorld implements AsyncDisposable {
   }
 
   /** A broker in the same place, once this one has stopped. */
-  async restart(): Promise<StillWorld> {
+  async restart(): Promise<BrokerFixture> {
     await this[Symbol.asyncDispose]()
     const { disk, time, content, network, objects } = this
-    return StillWorld.start({ objects, disk, time, content, network, host: this.#host, settings: this.#settings })
+    return BrokerFixture.start({ objects, disk, time, content, network, host: this.#host, settings: this.#settings })
   }
 
-  /** With `isPatient`, replies may take time: await them in `time.until`. */
-  async connect(options: { host?: string; clientId?: string; isPatient?: boolean } = {}): Promise<RawClient> {
-    const { host = 'client', clientId, isPatient = false } = options
-    const pump = isPatient ? undefined : () => this.time.settle()
+  async connect(options: ConnectOptions = {}): Promise<RawClient> {
+    const { host = 'client', clientId, isPatient = false, firesDueTimers = false } = options
+    const pump = isPatient ? undefined : () => (firesDueTimers ? this.time.run(0) : this.time.settle())
     const dial = async () => {
       const connection = await this.network.join(host).connect({ host: this.#host, port: PORT, timeoutMs: 1000 })
       return new RawClient(connection, { ...(pump && { pump }), ...(clientId === undefined ? {} : { clientId }) })

@@ -29,7 +29,7 @@ import {
 import type { Partition } from '../partition/partition.ts'
 import { Partitions } from '../partition/partitions.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
-import { brokerConfig } from './memory-broker.ts'
+import { brokerConfig } from './broker-fixture.ts'
 import { noCluster } from './no-cluster.ts'
 
 export const TOPIC = '__toy_state'
@@ -122,7 +122,7 @@ export interface Asked {
   outcome: string
 }
 
-export interface WorldOptions {
+export interface FixtureOptions {
   readonly seed?: number
   readonly syncDelayMs?: (random: Random) => number
   readonly configs?: { readonly [name: string]: string }
@@ -142,12 +142,12 @@ export interface TopicState {
   readonly minInSyncReplicas?: number
 }
 
-export class CoordinatorWorld {
+export class CoordinatorFixture {
   readonly time = new FakeTime({ wallMs: NOW_MS })
   readonly random: Random
   readonly disk: MemoryDisk
   readonly logger = new MemoryLogger()
-  readonly #options: WorldOptions
+  readonly #options: FixtureOptions
   /** The machines of the present broker. The newest of a partition is the last. */
   machines: { readonly index: number; readonly machine: ToyMachine }[] = []
   makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
@@ -157,9 +157,9 @@ export class CoordinatorWorld {
   #directory: LogDirectory | null = null
   #image: MetadataImage = emptyImage
 
-  constructor(options: WorldOptions = {}) {
+  constructor(options: FixtureOptions = {}) {
     this.#options = options
-    this.random = seededRandom(`world ${options.seed ?? 1}`)
+    this.random = seededRandom(`fixture ${options.seed ?? 1}`)
     const delayMs = options.syncDelayMs
     this.disk = new MemoryDisk({
       random: this.random,
@@ -168,12 +168,12 @@ export class CoordinatorWorld {
     })
   }
 
-  /** A world with one partition, which is loaded. */
-  static async open(options: WorldOptions & { makeMachine?: (index: number) => ToyMachine } = {}) {
-    const world = new CoordinatorWorld(options)
-    if (options.makeMachine) world.makeMachine = options.makeMachine
-    await world.restart()
-    return world
+  /** A fixture with one partition, which is loaded. */
+  static async open(options: FixtureOptions & { makeMachine?: (index: number) => ToyMachine } = {}) {
+    const fixture = new CoordinatorFixture(options)
+    if (options.makeMachine) fixture.makeMachine = options.makeMachine
+    await fixture.restart()
+    return fixture
   }
 
   /** Starts a new broker on the same disk. The earlier one is forgotten, as after kill -9, unless it was stopped. */

@@ -22,7 +22,7 @@ import type { Partition } from '../partition/partition.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { contextOf } from './admin-fixture.ts'
 import { agreeingTransactions } from './agreeing-transactions.ts'
-import { brokerConfig } from './memory-broker.ts'
+import { brokerConfig } from './broker-fixture.ts'
 import { memoryInspector } from './memory-inspector.ts'
 import { LEADER, PartitionFixture } from './partition-fixture.ts'
 

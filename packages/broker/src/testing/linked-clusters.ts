@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { type Client, openClient, type SaslOptions } from '@ottla/client'
 import { describeMirrors, incrementalAlterConfigs, type MirrorDescription } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { NOW_MS, type Settings, StillWorld } from './broker-fixture.ts'
+import { BrokerFixture, NOW_MS, type Settings } from './broker-fixture.ts'
 
 export const LINK = { type: 'link', name: 'old' } as const
 
@@ -20,8 +20,8 @@ export const SECURED_LOGIN = {
 export class LinkedClusters implements AsyncDisposable {
   readonly time = new FakeTime({ wallMs: NOW_MS })
   readonly network = new MemoryNetwork({ timers: this.time })
-  source!: StillWorld
-  own!: StillWorld
+  source!: BrokerFixture
+  own!: BrokerFixture
   there!: Client
   here!: Client
 
@@ -48,15 +48,15 @@ export class LinkedClusters implements AsyncDisposable {
   static async #start(settings: { source: Settings; own: Settings }, sasl?: SaslOptions): Promise<LinkedClusters> {
     const clusters = new LinkedClusters()
     const { time, network } = clusters
-    const worldOf = (host: 'source' | 'own') =>
-      StillWorld.start({
+    const fixtureOf = (host: 'source' | 'own') =>
+      BrokerFixture.start({
         time,
         network,
         host,
         settings: { 'advertised.listeners': `PLAINTEXT://${host}:9092`, ...settings[host] },
       })
-    clusters.source = await worldOf('source')
-    clusters.own = await worldOf('own')
+    clusters.source = await fixtureOf('source')
+    clusters.own = await fixtureOf('own')
     clusters.there = await clusters.client('source', sasl)
     clusters.here = await clusters.client('own')
     return clusters
@@ -97,8 +97,8 @@ export class LinkedClusters implements AsyncDisposable {
   }
 
   /** All that the log of a broker has. */
-  async bytesOf(world: StillWorld, topic: string): Promise<string> {
-    const partition = world.broker.partitions().find(({ topicName }) => topicName === topic)!
+  async bytesOf(fixture: BrokerFixture, topic: string): Promise<string> {
+    const partition = fixture.broker.partitions().find(({ topicName }) => topicName === topic)!
     const { logStartOffset: offset, logEndOffset: maxOffset, log } = partition
     if (offset === maxOffset) return ''
     const lease = await log.read({ offset, maxOffset, maxBytes: 1_000_000, minOneBatch: true })

@@ -1,6 +1,6 @@
 /**
  * For tests: every API with its handler, and a log directory's journal. Simulated time does not wait for files that are loaded when
- * they are needed, so worlds with such a time load them before they begin.
+ * they are needed, so fixtures with such a time load them before they begin.
  */
 import { lateParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'

@@ -9,7 +9,7 @@ import type { Acks, AppendResult } from '../partition/leader/partition-requests.
 import { Partition, type PartitionCluster } from '../partition/partition.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
-import { brokerConfig } from './memory-broker.ts'
+import { brokerConfig } from './broker-fixture.ts'
 import { aloneInCluster } from './no-cluster.ts'
 
 export const LEADER: PartitionImage = {

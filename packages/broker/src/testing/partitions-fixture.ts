@@ -14,7 +14,7 @@ import type { Partition } from '../partition/partition.ts'
 import { Partitions } from '../partition/partitions.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
-import { brokerConfig } from './memory-broker.ts'
+import { brokerConfig } from './broker-fixture.ts'
 import { noCluster } from './no-cluster.ts'
 
 export const NOW_MS = 1_700_000_000_000

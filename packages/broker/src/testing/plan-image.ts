@@ -8,7 +8,7 @@ import {
   partitionOf,
   type Uuid,
 } from '@ottla/metadata'
-import { plaintext } from './one-broker.ts'
+import { plaintext } from './controller-fixture.ts'
 
 export const TOPIC_ID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAQ'
 

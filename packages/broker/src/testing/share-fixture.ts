@@ -1,4 +1,4 @@
-/** A broker that leads partitions of the topic `t`, and consumers of share groups that ask its handlers. Time stands still. */
+/** The share handlers over real partitions of the topic `t`, and consumers that call them, in fake time. It starts no broker. */
 import { ByteBudget } from '@ottla/base'
 import { configKey, emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { type AnyApi, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -12,7 +12,7 @@ import type { ServedApi } from '../handlers/request/served-api.ts'
 import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { ShareDelivery } from '../share-partition/share-delivery.ts'
 import { call, type Denied } from './admin-fixture.ts'
-import { brokerConfig } from './memory-broker.ts'
+import { brokerConfig } from './broker-fixture.ts'
 import { LEADER, PartitionFixture } from './partition-fixture.ts'
 import { ShareStates } from './share-states.ts'
 
@@ -23,7 +23,7 @@ export const [GAP, ACCEPT, RELEASE, REJECT, RENEW] = [0, 1, 2, 3, 4]
 /** First offset, last offset, and the types. */
 export type Ack = readonly [first: number, last: number, ...types: number[]]
 
-export interface ShareWorldOptions {
+export interface ShareFixtureOptions {
   /** Of the group `g`. */
   readonly group?: { readonly [name: string]: string }
   readonly settings?: { readonly [name: string]: string }
@@ -32,8 +32,9 @@ export interface ShareWorldOptions {
   readonly topic?: { readonly [name: string]: string }
 }
 
-export class ShareWorld {
-  readonly fixture: PartitionFixture
+export class ShareFixture {
+  /** Partition 0 of the topic `t`. */
+  readonly source: PartitionFixture
   readonly states = new ShareStates()
   readonly replyBytes = new ByteBudget('replies', 10_000_000)
   readonly shares: ShareDelivery
@@ -45,10 +46,10 @@ export class ShareWorld {
   #image: MetadataImage
   readonly #handlers: { fetch: ReturnType<typeof shareFetch>; acknowledge: ReturnType<typeof shareAcknowledge> }
 
-  private constructor(fixture: PartitionFixture, options: ShareWorldOptions) {
+  private constructor(source: PartitionFixture, options: ShareFixtureOptions) {
     const { group = {}, settings = {}, image = LEADER, topic: configs = {} } = options
-    this.fixture = fixture
-    const { time } = fixture.parts
+    this.source = source
+    const { time } = source.parts
     const topic = {
       id: TOPIC,
       name: 't',
@@ -68,10 +69,10 @@ export class ShareWorld {
     const ports = { clock: time, timers: time, image: () => this.#image, config: () => config }
     const partitions = {
       find: (topicId: string, index: number) =>
-        index > 0 ? undefined : topicId === TOPIC ? this.fixture.partition : this.letters?.partition,
+        index > 0 ? undefined : topicId === TOPIC ? this.source.partition : this.letters?.partition,
       isOffline: () => false,
     } as unknown as BrokerParts['partitions']
-    const { logger } = fixture.parts
+    const { logger } = source.parts
     const lines = { ask: () => Promise.reject(new Error('There is one broker')) }
     const controller = { createTopics: () => Promise.reject(new Error('Nothing is made')) }
     this.shares = new ShareDelivery({
@@ -94,14 +95,14 @@ export class ShareWorld {
     this.#handlers = { fetch: shareFetch(parts), acknowledge: shareAcknowledge(parts) }
   }
 
-  static async open(options: ShareWorldOptions = {}): Promise<ShareWorld> {
-    const fixture = await PartitionFixture.open(options.image === undefined ? {} : { image: options.image })
-    return new ShareWorld(fixture, options)
+  static async open(options: ShareFixtureOptions = {}): Promise<ShareFixture> {
+    const source = await PartitionFixture.open(options.image === undefined ? {} : { image: options.image })
+    return new ShareFixture(source, options)
   }
 
   /** A topic for dead letters. */
   async addLetters(configs: { readonly [name: string]: string }): Promise<void> {
-    this.letters = await PartitionFixture.open({ parts: this.fixture.parts, directory: '/data/dlq.t-0' })
+    this.letters = await PartitionFixture.open({ parts: this.source.parts, directory: '/data/dlq.t-0' })
     const id = 'B'.repeat(22)
     const partitions = [LEADER]
     const topic = {
@@ -121,11 +122,11 @@ export class ShareWorld {
   }
 
   get time() {
-    return this.fixture.parts.time
+    return this.source.parts.time
   }
 
   async produce(...batches: TestBatch[]): Promise<void> {
-    for (const batch of batches) this.fixture.produce(1, batch)
+    for (const batch of batches) this.source.produce(1, batch)
     await this.time.settle()
   }
 
@@ -152,7 +153,7 @@ export class ShareWorld {
   /** A newer state of the partition, as the controller publishes it. */
   async publish(image: PartitionImage): Promise<void> {
     this.#replace({ ...this.#image.topicsById.get(TOPIC)!, partitions: [image] })
-    this.fixture.partition.update(image)
+    this.source.partition.update(image)
     await this.time.settle()
   }
 
@@ -171,14 +172,14 @@ export interface Delivered {
 }
 
 export class ShareClient {
-  readonly #world: ShareWorld
+  readonly #fixture: ShareFixture
   readonly #memberId: string
   readonly #groupId: string
   readonly #connection = new AbortController()
   epoch = 0
 
-  constructor(world: ShareWorld, memberId: string, groupId: string) {
-    this.#world = world
+  constructor(fixture: ShareFixture, memberId: string, groupId: string) {
+    this.#fixture = fixture
     this.#memberId = memberId
     this.#groupId = groupId
   }
@@ -192,7 +193,7 @@ export class ShareClient {
     this.epoch = epoch === -1 ? 0 : epoch + 1
     const partitions = [{ partitionIndex: 0, acknowledgementBatches: acks.map(batchOf) }]
     const plain = { maxWaitMs: 1, minBytes: 1, maxBytes: 1_000_000, maxRecords: 500, batchSize: 500 }
-    return this.#call(this.#world.handlers.fetch, {
+    return this.#call(this.#fixture.handlers.fetch, {
       ...plain,
       groupId: this.#groupId,
       memberId: this.#memberId,
@@ -204,7 +205,7 @@ export class ShareClient {
   }
 
   async fetch(request: Partial<RequestInputOf<typeof ShareFetch>> = {}, acks: readonly Ack[] = []): Promise<Delivered> {
-    return deliveredOf(await this.#world.time.until(this.send(request, acks)))
+    return deliveredOf(await this.#fixture.time.until(this.send(request, acks)))
   }
 
   async acknowledge(...acks: readonly Ack[]): Promise<string> {
@@ -218,18 +219,18 @@ export class ShareClient {
       isRenewAck: acks.some(([, , ...types]) => types.includes(RENEW)),
       topics: [{ topicId: TOPIC, partitions }],
     }
-    const reply = await this.#world.time.until(this.#call(this.#world.handlers.acknowledge, request))
+    const reply = await this.#fixture.time.until(this.#call(this.#fixture.handlers.acknowledge, request))
     return errorName(reply.errorCode || (reply.responses[0]?.partitions[0]?.errorCode ?? 0))
   }
 
   /** The connection closes without a word. */
   async die(): Promise<void> {
     this.#connection.abort()
-    await this.#world.time.settle()
+    await this.#fixture.time.settle()
   }
 
   #call<A extends AnyApi>(served: ServedApi<A>, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
-    const { time, denied } = this.#world
+    const { time, denied } = this.#fixture
     const client = { closed: this.#connection.signal, receivedMs: time.monotonicMs() }
     return call(served, { version: VERSION, request, denied, client })
   }

@@ -1,6 +1,6 @@
 /** For tests: a broker with an object store in memory, which has one tiered topic, `t`. */
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
-import { type Settings, StillWorld } from './broker-fixture.ts'
+import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
 
 /** Copies and deletes within seconds. */
@@ -15,7 +15,7 @@ export const TIERED_BROKER: Settings = {
 const PATIENT = { 'connections.max.idle.ms': '-1' }
 
 export interface TieredBroker extends AsyncDisposable {
-  readonly world: StillWorld
+  readonly fixture: BrokerFixture
   readonly client: RawClient
 }
 
@@ -27,13 +27,13 @@ export async function openTieredBroker({
   /** Of the topic, beside `remote.storage.enable`. */
   readonly configs?: Settings
   readonly settings?: Settings
-  /** As in `StillWorld.connect`. */
+  /** As in `BrokerFixture.connect`. */
   readonly isPatient?: boolean
 } = {}): Promise<TieredBroker> {
-  const world = await StillWorld.start({ settings: { ...TIERED_BROKER, ...PATIENT, ...settings } })
-  await world.createTopic(await world.connect(), 't', { configs: { 'remote.storage.enable': 'true', ...configs } })
-  const client = await world.connect({ isPatient })
-  return { world, client, [Symbol.asyncDispose]: () => world[Symbol.asyncDispose]() }
+  const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...PATIENT, ...settings } })
+  await fixture.createTopic(await fixture.connect(), 't', { configs: { 'remote.storage.enable': 'true', ...configs } })
+  const client = await fixture.connect({ isPatient })
+  return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 type Changes = { readonly [name: string]: string | null }

@@ -9,7 +9,7 @@ import { listPartitionReassignments } from './reassignments.ts'
 import { createTopics } from './topics.ts'
 
 /** Two brokers that forward nothing, as with ZooKeeper; the client knows the first one as controller, which it was. */
-async function world(controllerId: number) {
+async function fixture(controllerId: number) {
   const { time, network, broker, open } = await fakeCluster()
   const brokers = [broker, await FakeBroker.start(network.join('b2'), 9092)]
   const answer = metadataAnswer({ names: [], partitions: 0 })
@@ -26,14 +26,14 @@ async function world(controllerId: number) {
 }
 
 test('a request for the controller goes to the controller if the first broker refuses it', async () => {
-  const { time, client } = await world(2)
+  const { time, client } = await fixture(2)
   const [created] = await settled(time, createTopics(client, [{ name: 'n' }]), 1000)
   assert.equal(created?.error, null)
   assert.deepEqual(await settled(time, listPartitionReassignments(client), 1000), [])
 })
 
 test('a refusal by the controller itself is reported, and the request is not sent again', async () => {
-  const { time, client, brokers } = await world(-1)
+  const { time, client, brokers } = await fixture(-1)
   const [created] = await settled(time, createTopics(client, [{ name: 'n' }]), 1000)
   assert.equal(created?.error?.error, 'NOT_CONTROLLER')
   assert.deepEqual(

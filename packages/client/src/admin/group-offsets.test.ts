@@ -14,7 +14,7 @@ const END = 5
  * The topic `t` with two partitions. In partition 0 offset 2 is from time 1000, in partition 1 all records are older. A transaction
  * is about to change the group's offset 3 of partition 0.
  */
-async function world() {
+async function fixture() {
   const { broker, open, time } = await fakeCluster({ partitions: 2 })
   broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
     coordinators: coordinatorKeys.map((key) => ({ key, nodeId: 1, host: 'broker', port: 9092, errorCode: 0 })),
@@ -48,13 +48,13 @@ async function world() {
 }
 
 test('the offsets of a group can be listed while a transaction is about to change them', async () => {
-  const { time, client } = await world()
+  const { time, client } = await fixture()
   const [row] = await settled(time, listGroupOffsets(client, 'g'), 5000)
   assert.deepEqual([row?.offset, row?.lag], [3, 2])
 })
 
 test('a group continues at a time, and at the end where all records are older', async () => {
-  const { time, client, committed } = await world()
+  const { time, client, committed } = await fixture()
   const reset = resetGroupOffsets(client, 'g', { topics: ['t'], to: { timestampMs: 1000 } })
   const rows = await settled(time, reset, 1000)
   assert.deepEqual(
@@ -74,7 +74,7 @@ test('a group continues at a time, and at the end where all records are older', 
 })
 
 test('an offset that is negative or no whole number is refused, and nothing is changed', async () => {
-  const { time, client, committed } = await world()
+  const { time, client, committed } = await fixture()
   for (const offset of [-1, 1.5, Number.NaN]) {
     const offsets = [
       { topic: 't', partition: 0, offset: 3 },

@@ -13,7 +13,7 @@ import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 type First = 'answered' | 'lost' | ErrorName
 
 /** The coordinator of the group `g` with the members `a` and `b`, each of which can be taken away once. */
-async function world(first: First) {
+async function fixture(first: First) {
   const { broker, open, time } = await fakeCluster()
   const [groups, members] = [new Set(['g']), new Set(['a', 'b'])]
   let attempts = 0
@@ -54,17 +54,17 @@ function errorsOf(outcomes: Awaited<ReturnType<typeof deleteGroups>>) {
 }
 
 test('a group counts as deleted if the response was lost and the group is gone', async () => {
-  assert.deepEqual(await (await world('lost')).remove('g'), [null])
+  assert.deepEqual(await (await fixture('lost')).remove('g'), [null])
 })
 
 test('members count as removed if the response was lost and they are gone', async () => {
-  assert.deepEqual(await (await world('lost')).expel('a', 'b'), [null, null])
+  assert.deepEqual(await (await fixture('lost')).expel('a', 'b'), [null, null])
 })
 
 test('a group that never existed is reported as unknown, also after a retry', async () => {
   for (const first of ['answered', 'COORDINATOR_LOAD_IN_PROGRESS'] as const) {
-    assert.deepEqual(await (await world(first)).remove('x'), ['GROUP_ID_NOT_FOUND'], first)
-    assert.deepEqual(await (await world(first)).expel('a', 'x'), [null, 'UNKNOWN_MEMBER_ID'], first)
+    assert.deepEqual(await (await fixture(first)).remove('x'), ['GROUP_ID_NOT_FOUND'], first)
+    assert.deepEqual(await (await fixture(first)).expel('a', 'x'), [null, 'UNKNOWN_MEMBER_ID'], first)
   }
 })
 

@@ -12,7 +12,7 @@ import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 const FATES = ['carried out', 'lost'] as const
 
 /** A cluster with the topic `old`, which has one partition. */
-async function world(fate: (typeof FATES)[number]) {
+async function fixture(fate: (typeof FATES)[number]) {
   const { broker, open, time } = await fakeCluster()
   const topics = new Map([['old', 1]])
   let attempts = 0
@@ -60,28 +60,28 @@ async function world(fate: (typeof FATES)[number]) {
 
 for (const fate of FATES) {
   test(`a topic is created, and partitions are added, although the first request was ${fate} without an answer`, async () => {
-    const { client, time } = await world(fate)
+    const { client, time } = await fixture(fate)
     const creating = createTopics(client, [{ name: 'new', partitions: 3, replicationFactor: 1 }])
     const [created] = await settled(time, creating, 2000)
     assert.deepEqual([created?.error, created?.topicId === ''], [null, false])
-    const { client: other, time: otherTime } = await world(fate)
+    const { client: other, time: otherTime } = await fixture(fate)
     const [grown] = await settled(otherTime, createPartitions(other, [{ name: 'old', total: 5 }]), 2000)
     assert.equal(grown?.error, null)
   })
 }
 
 test('a topic with other partitions that exists already is reported, also after a lost answer', async () => {
-  const { client, time } = await world('carried out')
+  const { client, time } = await fixture('carried out')
   const creating = createTopics(client, [{ name: 'old', partitions: 3, replicationFactor: 1 }])
   const [created] = await settled(time, creating, 2000)
   assert.equal(created?.error?.error, 'TOPIC_ALREADY_EXISTS')
 })
 
 test('a deletion without an answer is never sent again: the client looks whether the topic is gone', async () => {
-  const { client, time, topics, broker } = await world('carried out')
+  const { client, time, topics, broker } = await fixture('carried out')
   const [deleted] = await settled(time, deleteTopics(client, ['old']), 2000)
   assert.deepEqual([deleted?.error, topics.size, broker.count(DeleteTopics)], [null, 0, 1])
-  const other = await world('lost')
+  const other = await fixture('lost')
   await assert.rejects(settled(other.time, deleteTopics(other.client, ['old']), 10_000), {
     name: 'ConnectionClosedError',
   })

@@ -11,7 +11,7 @@ import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 const PAUSE_MS = 5000
 
 /** A broker that allows one topic in each request, and refuses the others. */
-async function world() {
+async function fixture() {
   const { time, broker, open } = await fakeCluster()
   const asked: string[][] = []
   const codes = <Name extends string | null>(names: readonly Name[]) => {
@@ -49,7 +49,7 @@ test('topics beyond the quota for changes are created, enlarged and deleted once
     (client: Parameters<typeof createTopics>[0]) => deleteTopics(client, NAMES),
   ]
   for (const call of calls) {
-    const { time, client, asked } = await world()
+    const { time, client, asked } = await fixture()
     const outcomes = await settled(time, call(client), 20_000)
     assert.deepEqual(
       outcomes.map(({ name, error }) => [name, error]),
@@ -60,7 +60,7 @@ test('topics beyond the quota for changes are created, enlarged and deleted once
 })
 
 test('a client that cannot pay before its time limit hears at once what was refused', async () => {
-  const { time, client, asked } = await world()
+  const { time, client, asked } = await fixture()
   const creating = createTopics(
     client,
     NAMES.map((name) => ({ name })),

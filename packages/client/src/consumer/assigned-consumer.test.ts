@@ -30,7 +30,7 @@ function batch(baseOffset: number, values: readonly string[], fields: BatchField
 }
 
 /** A broker with these batches in partition 0; `answer` may change what a fetch gets. */
-async function world(batches: readonly Buffer[], logStart = 0) {
+async function fixture(batches: readonly Buffer[], logStart = 0) {
   const cluster = await fakeCluster()
   const end = batches.length === 0 ? logStart : batchLastOffset(batches.at(-1)!, 0) + 1
   const plain = (request: FetchRequest): Partial<FetchPartition> => {
@@ -93,30 +93,30 @@ async function gather(consumer: AssignedConsumer): Promise<string[]> {
 const log = [batch(0, ['a', 'b', 'c']), batch(3, ['d']), batch(4, ['e', 'f'])]
 
 test('everything from beginning to end is read once and in order, then reading ends', async () => {
-  const { read } = await world(log)
+  const { read } = await fixture(log)
   const { all } = await read({})
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
 test('records of the first batch below the asked offset, and of the last from until on, are left out', async () => {
-  const { read } = await world(log)
+  const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: 1, until: 5 })).all(), ['1:b', '2:c', '3:d', '4:e'])
 })
 
 test('an empty range ends at once', async () => {
-  const { read, broker } = await world(log)
+  const { read, broker } = await fixture(log)
   assert.deepEqual(await (await read({ from: 'end' })).all(), [])
   assert.equal(broker.count(Fetch), 0)
 })
 
 test('a time is looked up, and the end is taken where no record is as new', async () => {
-  const { read } = await world(log)
+  const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: { timestampMs: 1004 } })).all(), ['4:e', '5:f'])
   assert.deepEqual(await (await read({ from: { timestampMs: 9999 } })).all(), [])
 })
 
 test('a batch that is cut off at the end of an answer is fetched again', async () => {
-  const { read, script } = await world(log)
+  const { read, script } = await fixture(log)
   let cuts = 0
   script.answer = (_request, plain) => {
     const { records } = plain()
@@ -127,7 +127,7 @@ test('a batch that is cut off at the end of an answer is fetched again', async (
 })
 
 test('an offset out of range fails with what to do, or goes on where the policy says', async () => {
-  const { read } = await world(log.slice(1), 3)
+  const { read } = await fixture(log.slice(1), 3)
   await assert.rejects(
     (await read({ from: 1 })).all(),
     (error) =>
@@ -140,7 +140,7 @@ test('an offset out of range fails with what to do, or goes on where the policy 
 })
 
 test('a log that no longer begins behind what was read, once another leads, is not read again', async () => {
-  const { read, script } = await world(log)
+  const { read, script } = await fixture(log)
   const answers = [
     (plain: () => Partial<FetchPartition>) => ({ records: (plain().records as Buffer).subarray(0, log[0]!.length) }),
     () => ({ errorCode: errorCode('OFFSET_OUT_OF_RANGE') }),
@@ -152,7 +152,7 @@ test('a log that no longer begins behind what was read, once another leads, is n
 
 test('control batches are not shown, and reading ends behind them', async () => {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0 }
-  const { read } = await world([...log, buildEndTransactionBatch({ ...marker, baseOffset: 6 })])
+  const { read } = await fixture([...log, buildEndTransactionBatch({ ...marker, baseOffset: 6 })])
   assert.deepEqual((await (await read({})).all()).length, 6)
 })
 
@@ -166,13 +166,13 @@ test('read_committed leaves out what an aborted transaction wrote, and only that
     batch(3, ['committed'], transactional),
     buildEndTransactionBatch({ ...marker, commit: true, baseOffset: 4 }),
   ]
-  const { read, script } = await world(batches)
+  const { read, script } = await fixture(batches)
   script.answer = (_request, plain) => ({ ...plain(), abortedTransactions: [{ producerId: 9, firstOffset: 0 }] })
   assert.deepEqual(await (await read({}, { isolation: 'read_committed' })).all(), ['1:plain', '3:committed'])
 })
 
 test('errors that pass are waited out, and metadata is asked again', async () => {
-  const { read, script, broker } = await world(log)
+  const { read, script, broker } = await fixture(log)
   let left = 3
   script.answer = (_request, plain) => (left-- > 0 ? { errorCode: errorCode('NOT_LEADER_OR_FOLLOWER') } : plain())
   const before = broker.count(Metadata)
@@ -181,7 +181,7 @@ test('errors that pass are waited out, and metadata is asked again', async () =>
 })
 
 test('a lost connection is made again and nothing is skipped or repeated', async () => {
-  const { read, script, broker, time } = await world(log)
+  const { read, script, broker, time } = await fixture(log)
   let left = 1
   script.answer = (_request, plain) => {
     if (left-- > 0) broker.hangUp()
@@ -192,7 +192,7 @@ test('a lost connection is made again and nothing is skipped or repeated', async
 })
 
 test('an error that will not pass ends reading', async () => {
-  const { read, script } = await world(log)
+  const { read, script } = await fixture(log)
   script.answer = () => ({ errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED' satisfies ErrorName) })
   await assert.rejects((await read({})).all(), /TOPIC_AUTHORIZATION_FAILED/)
 })
@@ -200,7 +200,7 @@ test('an error that will not pass ends reading', async () => {
 test('a batch with a wrong checksum is reported with its place instead of being shown', async () => {
   const damaged = Buffer.from(log[1]!)
   damaged[damaged.length - 1]! ^= 1
-  const { read } = await world([log[0]!, damaged])
+  const { read } = await fixture([log[0]!, damaged])
   await assert.rejects(
     (await read({})).all(),
     (error) => error instanceof CorruptBatchError && /offset 3 of "t-0"/.test(error.message),
@@ -208,7 +208,7 @@ test('a batch with a wrong checksum is reported with its place instead of being 
 })
 
 test('a new leader is told the epoch of our newest record, and a log that was cut back is reported', async () => {
-  const { read, script, broker, time, client } = await world(log)
+  const { read, script, broker, time, client } = await fixture(log)
   const epochs: number[] = []
   script.answer = (request, plain) => {
     const { currentLeaderEpoch, lastFetchedEpoch } = request.topics[0]!.partitions[0]!
@@ -236,7 +236,7 @@ test('a new leader is told the epoch of our newest record, and a log that was cu
 })
 
 test('fetching stops while the reader is behind by bufferBytesMax, and goes on when it reads', async () => {
-  const { read, time, broker } = await world(log)
+  const { read, time, broker } = await fixture(log)
   const { consumer } = await read({ until: 100 }, { bufferBytesMax: 100 })
   const batches = consumer.batches()
   await settled(time, batches.next())
@@ -250,7 +250,7 @@ test('fetching stops while the reader is behind by bufferBytesMax, and goes on w
 })
 
 test('an aborted wait ends with the reason, disposing ends the reader and leaves no timer', async () => {
-  const { read, time, client } = await world(log)
+  const { read, time, client } = await fixture(log)
   const { consumer } = await read({ from: 'end', until: 100 })
   const abort = new AbortController()
   const waiting = assert.rejects(consumer.batches({ signal: abort.signal }).next(), /enough/)
@@ -265,7 +265,7 @@ test('an aborted wait ends with the reason, disposing ends the reader and leaves
 })
 
 test('a reader that leaves in the middle of a batch, or fails there, and comes back misses nothing', async () => {
-  const { read, time } = await world(log)
+  const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const first = consumer.records()
   assert.equal((await settled(time, first.next())).value?.offset, 0)
@@ -278,7 +278,7 @@ test('a reader that leaves in the middle of a batch, or fails there, and comes b
 })
 
 test('a record or batch whose handler fails is the first one that the next reader gets', async () => {
-  const { read, time } = await world(log)
+  const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const seen: (number | string)[] = []
   const failAt = async (failing: number): Promise<void> => {
@@ -302,7 +302,7 @@ test('a record or batch whose handler fails is the first one that the next reade
 })
 
 test('forEach ends at the end, and by its signal behind the record in hand', async () => {
-  const { read, time } = await world(log)
+  const { read, time } = await fixture(log)
   const { consumer } = await read({})
   const stop = new AbortController()
   const seen: number[] = []
@@ -318,7 +318,7 @@ test('forEach ends at the end, and by its signal behind the record in hand', asy
 })
 
 test('a reader that does not go on gets the reason before the next record, and the rest stays for another', async () => {
-  const { read, time } = await world(log)
+  const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const patience = new AbortController()
   const records = consumer.records({ signal: patience.signal })
@@ -329,7 +329,7 @@ test('a reader that does not go on gets the reason before the next record, and t
 })
 
 test('a reader waits for no other reader of its client that has nothing to read, and leaves no connection behind', async () => {
-  const { time, network, read } = await world(log)
+  const { time, network, read } = await fixture(log)
   const idle = (await read({ from: 'end', until: 100 })).consumer
   const waiting = assert.rejects(idle.batches().next(), /disposed/)
   await time.settle()
@@ -344,7 +344,7 @@ test('a reader waits for no other reader of its client that has nothing to read,
 })
 
 test('a reader with given offsets reads on while one of its partitions has no leader', async () => {
-  const { time, broker, client } = await world(log)
+  const { time, broker, client } = await fixture(log)
   const answer = metadataAnswer({ names: ['t'], partitions: 2 })
   const topics = answer.topics.map((topic) => ({
     ...topic,
@@ -359,7 +359,7 @@ test('a reader with given offsets reads on while one of its partitions has no le
 })
 
 test('readers that have come to their end keep no connection, whether somebody disposes of them or not', async () => {
-  const { time, network, read } = await world(log)
+  const { time, network, read } = await fixture(log)
   const before = network.openEnds
   for (let count = 0; count < 3; count++) {
     const { consumer } = await read({})
@@ -370,7 +370,7 @@ test('readers that have come to their end keep no connection, whether somebody d
 })
 
 test('a reader of whole topics also gets the records of partitions that are added later', async () => {
-  const { time, broker, client } = await world(log)
+  const { time, broker, client } = await fixture(log)
   const asked = new Set<number>()
   broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const partitions = topics[0]!.partitions.map(({ partition: partitionIndex, fetchOffset }) => {
@@ -401,7 +401,7 @@ test('a reader of whole topics also gets the records of partitions that are adde
 })
 
 test('forEach of a reader without an end resolves when the reader is closed, and a later call rejects', async () => {
-  const { time, read } = await world(log)
+  const { time, read } = await fixture(log)
   const { consumer } = await read({ until: Number.POSITIVE_INFINITY })
   const reading = consumer.forEach(() => {})
   await time.run(100)
@@ -414,7 +414,7 @@ test('forEach of a reader without an end resolves when the reader is closed, and
 
 for (const way of ['records', 'batches'] as const) {
   test(`a loop over the ${way} of a reader without an end ends when its client is closed`, async () => {
-    const { time, read, client } = await world(log)
+    const { time, read, client } = await fixture(log)
     const { consumer } = await read({ from: 'end', until: Number.POSITIVE_INFINITY })
     const next = consumer[way]().next()
     await time.run(100)

@@ -6,29 +6,29 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { metadataAnswer, settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
 import { decodeSubscription } from './group/consumer-protocol.ts'
 import { GroupConsumer } from './group-consumer.ts'
 
-type World = Awaited<ReturnType<typeof classicWorld>>
+type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
-async function slowOnce(world: World, consumer: GroupConsumer): Promise<void> {
-  const reading = consumer.forEach(async ({ offset }) => await world.time.sleep(offset === 1 ? 20_000 : 10))
-  await assert.rejects(settled(world.time, reading, 40_000), { name: 'ProcessingTimeoutError' })
+async function slowOnce(fixture: Fixture, consumer: GroupConsumer): Promise<void> {
+  const reading = consumer.forEach(async ({ offset }) => await fixture.time.sleep(offset === 1 ? 20_000 : 10))
+  await assert.rejects(settled(fixture.time, reading, 40_000), { name: 'ProcessingTimeoutError' })
 }
 
 for (const [name, open] of [
-  ['classic', classicWorld],
-  ['consumer protocol', nextWorld],
+  ['classic', classicFixture],
+  ['consumer protocol', nextFixture],
 ] as const) {
   test(`${name}: after a handler was too slow, the next forEach joins again and begins with its record`, async () => {
     const it = await open()
     it.script.assigned = places(0)
     const consumer = await it.join({ processingTimeoutMs: 8000 })
     const { memberId } = consumer
-    await slowOnce(it as World, consumer)
+    await slowOnce(it as Fixture, consumer)
     assert.equal(it.committed.get(0), 1)
     it.happened()
     const seen: number[] = []
@@ -44,7 +44,7 @@ for (const [name, open] of [
 }
 
 test('an error that ends the member is told once, then the next forEach joins again', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
   it.script.heartbeat = 'GROUP_AUTHORIZATION_FAILED'
@@ -61,7 +61,7 @@ test('an error that ends the member is told once, then the next forEach joins ag
 })
 
 test('a member whose instance id another program has taken does not come back', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ groupInstanceId: 'one' })
   it.script.heartbeat = 'FENCED_INSTANCE_ID'
   await it.time.run(10_000)
@@ -74,7 +74,7 @@ test('a member whose instance id another program has taken does not come back', 
 })
 
 test('a program that has not read for too long reads on, also in a loop of its own', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await it.time.run(20_000)
@@ -86,7 +86,7 @@ test('a program that has not read for too long reads on, also in a loop of its o
 })
 
 test('a consumer that has left does not come back', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)
   await settled(it.time, consumer.leave(), 1000)
@@ -102,7 +102,7 @@ test('a consumer that has left does not come back', async () => {
 })
 
 test('a paused consumer that comes back is still paused', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)
   consumer.pause()
@@ -114,7 +114,7 @@ test('a paused consumer that comes back is still paused', async () => {
 })
 
 /** The topics `t` and `u`, with the same partitions. */
-function serveTwoTopics({ broker }: World): void {
+function serveTwoTopics({ broker }: Fixture): void {
   broker.on(Metadata, () => {
     const answer = metadataAnswer({ names: ['t'], partitions: 3 })
     const [t] = answer.topics
@@ -123,7 +123,7 @@ function serveTwoTopics({ broker }: World): void {
 }
 
 test('classic: subscribe tells the group the new topics, and the member keeps what it has', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   serveTwoTopics(it)
   const consumer = await it.join()
   it.happened()
@@ -138,8 +138,8 @@ test('classic: subscribe tells the group the new topics, and the member keeps wh
 })
 
 test('consumer protocol: subscribe tells the group the new topics with the next heartbeat, at once', async () => {
-  const it = await nextWorld()
-  serveTwoTopics(it as World)
+  const it = await nextFixture()
+  serveTwoTopics(it as Fixture)
   const consumer = await it.join()
   it.happened()
   await settled(it.time, consumer.subscribe(['u']), 100)
@@ -152,7 +152,7 @@ test('consumer protocol: subscribe tells the group the new topics with the next 
 })
 
 test('a consumer with a pattern, and a text in place of a list, are refused by subscribe', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const joining = GroupConsumer.join(it.client, { group: 'g', pattern: 't', protocol: 'classic' })
   const byPattern = await settled(it.time, joining, 1000)
   await assert.rejects(byPattern.subscribe(['u']), /joined with a pattern/)

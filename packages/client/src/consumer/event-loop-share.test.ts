@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END } from '../testing/group-fixture.ts'
+import { classicFixture, END } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 
-type World = Awaited<ReturnType<typeof classicWorld>>
+type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
-const CONSUMERS: Record<string, (it: World) => Promise<GroupConsumer | AssignedConsumer>> = {
+const CONSUMERS: Record<string, (it: Fixture) => Promise<GroupConsumer | AssignedConsumer>> = {
   'a member': async (it) => await it.join(),
   'an assigned consumer': async ({ time, client }) => {
     const range = { topic: 't', from: 'beginning', until: END } as const
@@ -19,7 +19,7 @@ const CONSUMERS: Record<string, (it: World) => Promise<GroupConsumer | AssignedC
 for (const [name, open] of Object.entries(CONSUMERS)) {
   for (const way of ['forEach', 'forEachBatch', 'records', 'batches'] as const) {
     test(`${name} lets the process do other work between slow handlers that do not wait (${way})`, async () => {
-      const it = await classicWorld()
+      const it = await classicFixture()
       const consumer = await open(it)
       const happened: string[] = []
       const handle = (): void => {

@@ -8,7 +8,7 @@ import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { classicWorld, END } from '../testing/group-fixture.ts'
+import { classicFixture, END } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
 
@@ -23,7 +23,7 @@ function batch(offset: number, value = String(offset)): Buffer {
 }
 
 /** Three records, one in a batch; `script` says what each fetch meets. */
-async function world() {
+async function fixture() {
   const cluster = await fakeCluster()
   const batches = Array.from({ length: RECORDS }, (_, offset) => batch(offset))
   const script = { error: (): ErrorName => 'NONE' }
@@ -43,7 +43,7 @@ async function world() {
 }
 
 /** What a program has read until it was told of an error, within a minute. */
-async function readUntilError(it: Awaited<ReturnType<typeof world>>) {
+async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   const consumer = await it.open()
   const values: string[] = []
   const reading = async (): Promise<string> => {
@@ -59,7 +59,7 @@ async function readUntilError(it: Awaited<ReturnType<typeof world>>) {
 
 test('records that the broker cannot read end the reader with an error that names their place', async () => {
   for (const error of ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR'] as const) {
-    const it = await world()
+    const it = await fixture()
     it.script.error = () => error
     assert.match((await readUntilError(it)).error, new RegExp(`"t-0" at offset 0: ${error}`))
     assert.ok(it.broker.count(Fetch) < 100)
@@ -67,7 +67,7 @@ test('records that the broker cannot read end the reader with an error that name
 })
 
 test('a server error that passes does not end a reader', async () => {
-  const it = await world()
+  const it = await fixture()
   const consumer = await it.open()
   let left = 5
   it.script.error = () => (left-- > 0 ? 'UNKNOWN_SERVER_ERROR' : 'NONE')
@@ -75,7 +75,7 @@ test('a server error that passes does not end a reader', async () => {
 })
 
 test('a reader that may no longer read the topic gets an error at once', async () => {
-  const it = await world()
+  const it = await fixture()
   const consumer = await it.open()
   const records = consumer.records()
   for (let offset = 0; offset < RECORDS; offset++) await settled(it.time, records.next())
@@ -86,7 +86,7 @@ test('a reader that may no longer read the topic gets an error at once', async (
 })
 
 test('sound records before a damaged batch are handed out, and then the error', async () => {
-  const it = await world()
+  const it = await fixture()
   it.batches[2]![it.batches[2]!.length - 2]! ^= 1
   const { values, error } = await readUntilError(it)
   assert.deepEqual(values, ['0', '1'])
@@ -94,7 +94,7 @@ test('sound records before a damaged batch are handed out, and then the error', 
 })
 
 test('a record that a program keeps does not hold the answer that it came in', async () => {
-  const it = await world()
+  const it = await fixture()
   it.batches[1] = batch(1, 'x'.repeat(500_000))
   const { value: record } = await settled(it.time, (await it.open()).records().next())
   assert.ok(record)
@@ -104,7 +104,7 @@ test('a record that a program keeps does not hold the answer that it came in', a
 })
 
 test('a member of a group reads on while a deleted topic is still assigned to it', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const answer = { protocolType: 'consumer', leader: 'another', members: [], generationId: 1 }
   it.broker.on(JoinGroup, ({ memberId, protocols }) => {
     const error = memberId === '' ? 'MEMBER_ID_REQUIRED' : 'NONE'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, nextWorld, places } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, places } from '../testing/group-fixture.ts'
 import type { GroupPartition } from './group/membership.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -24,7 +24,7 @@ function leavingIn(
 }
 
 test('classic: a member that leaves while its partitions are revoked is told of each once, and leaves', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
   it.script.assigned = places(0, 1)
@@ -39,7 +39,7 @@ test('classic: a member that leaves while its partitions are revoked is told of 
 })
 
 test('consumer protocol: a member that leaves while a partition is revoked commits, and says that it goes', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer: GroupConsumer = await it.join({
     ...leavingIn('onRevoked', it.events, () => consumer),
     autoCommit: { everyMs: 1e6 },
@@ -54,7 +54,7 @@ test('consumer protocol: a member that leaves while a partition is revoked commi
 })
 
 test('leave can be called in the callback that leave itself calls', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
   await settled(it.time, consumer.leave(), 1000)
@@ -63,7 +63,7 @@ test('leave can be called in the callback that leave itself calls', async () => 
 
 test('a member leaves when its first partitions come, or when it has lost them, and reads nothing more', async () => {
   for (const name of ['onAssigned', 'onLost'] as const) {
-    const it = await classicWorld()
+    const it = await classicFixture()
     const joined = deferred<GroupConsumer>()
     const consumer = await it.join(leavingIn(name, it.events, () => joined.promise))
     joined.resolve(consumer)
@@ -76,7 +76,7 @@ test('a member leaves when its first partitions come, or when it has lost them, 
 })
 
 test('leave waits for a running callback if it is called outside of it', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({
     onRevoked: async () => {
       await it.time.sleep(3000)

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-type World = Awaited<ReturnType<typeof classicWorld>>
+type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
 const FAILURE = new Error('the database is away')
 const STOP = new Error('enough')
 
 /** A member that has partition 0 alone: six records in two batches. */
-async function member(options: Partial<GroupConsumerOptions> = {}, world: () => Promise<World> = classicWorld) {
-  const it = await world()
+async function member(options: Partial<GroupConsumerOptions> = {}, fixture: () => Promise<Fixture> = classicFixture) {
+  const it = await fixture()
   it.script.assigned = places(0)
   const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
   it.happened()
@@ -21,7 +21,7 @@ async function member(options: Partial<GroupConsumerOptions> = {}, world: () => 
 }
 
 /** Handles records up to this one, fails there, and says which ones the handler got. */
-async function failAt(it: World & { consumer: GroupConsumer }, failing: number, first = () => {}): Promise<number[]> {
+async function failAt(it: Fixture & { consumer: GroupConsumer }, failing: number, first = () => {}): Promise<number[]> {
   const seen: number[] = []
   const reading = it.consumer.forEach(async ({ offset }) => {
     seen.push(offset)
@@ -35,7 +35,7 @@ async function failAt(it: World & { consumer: GroupConsumer }, failing: number, 
 }
 
 /** Handles all that is left, and stops. */
-async function rest(it: World & { consumer: GroupConsumer }): Promise<number[]> {
+async function rest(it: Fixture & { consumer: GroupConsumer }): Promise<number[]> {
   const seen: number[] = []
   const stop = new AbortController()
   const reading = it.consumer.forEach(({ offset }) => void seen.push(offset), { signal: stop.signal })
@@ -147,7 +147,7 @@ test('forEachBatch: a batch whose handler fails comes again from its first recor
 for (const isFailing of [true, false]) {
   const outcome = isFailing ? 'fails, and commits only what is before it' : 'ends, and commits it'
   test(`forEach: a partition that is to go waits until the handler ${outcome}`, async () => {
-    const it = await nextWorld()
+    const it = await nextFixture()
     it.script.assigned = places(0, 1)
     const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
     it.happened()
@@ -227,7 +227,7 @@ for (const [program, workMs, expected] of [
   ['slow', 10_000, ['0:0-2', '0:3-5', '1:0-2', '1:3-5', '2:0-2', '2:3-5']],
 ] as const) {
   test(`forEachBatch: a ${program} program gets batches that wait ${workMs < 1000 ? 'as one' : 'one by one'}`, async () => {
-    const it = await classicWorld()
+    const it = await classicFixture()
     const consumer = await it.join()
     const seen: string[] = []
     const reading = consumer.forEachBatch(async (batch) => {

@@ -5,12 +5,12 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { metadataAnswer, settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
 
-type World = Awaited<ReturnType<typeof classicWorld>>
+type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
 /** The log is empty, and refuses fetches beyond its end. */
-function refuseOutside({ broker, time }: World): void {
+function refuseOutside({ broker, time }: Fixture): void {
   broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const isOutside = ({ fetchOffset }: { fetchOffset: number }): boolean => fetchOffset > END
     if (!topics.some(({ partitions }) => partitions.some(isOutside))) await time.sleep(maxWaitMs)
@@ -29,7 +29,7 @@ function refuseOutside({ broker, time }: World): void {
 }
 
 /** As the broker tells it, with these partitions led by broker 2, which is not there, or by nobody. */
-function ledElsewhere({ broker }: World, leaders: Record<number, number>): void {
+function ledElsewhere({ broker }: Fixture, leaders: Record<number, number>): void {
   const answer = metadataAnswer({ names: ['t'], partitions: 3 })
   const topics = answer.topics.map((topic) => ({
     ...topic,
@@ -43,8 +43,8 @@ function ledElsewhere({ broker }: World, leaders: Record<number, number>): void 
 }
 
 for (const [name, open] of [
-  ['classic', classicWorld],
-  ['consumer protocol', nextWorld],
+  ['classic', classicFixture],
+  ['consumer protocol', nextFixture],
 ] as const) {
   const farewell = name === 'classic' ? 'leave m' : 'beat -1'
 
@@ -78,7 +78,7 @@ for (const [name, open] of [
 
   test(`${name}, from error: a committed offset that is not in the log ends the consumer, which leaves the group`, async () => {
     const it = await open()
-    refuseOutside(it as World)
+    refuseOutside(it as Fixture)
     for (const [partition, offset] of [END, END, 99].entries()) it.committed.set(partition, offset)
     const consumer = await it.join({ from: 'error' })
     const refused = assert.rejects(consumer.records().next(), /Cannot read "t-2" at offset 99: it is not in the log/)
@@ -91,7 +91,7 @@ for (const [name, open] of [
   for (const way of ['leaves', 'gives the partition up'] as const) {
     test(`${name}: a member that had to continue at the end commits its position when it ${way}`, async () => {
       const it = await open()
-      refuseOutside(it as World)
+      refuseOutside(it as Fixture)
       for (const partition of [0, 1, 2]) it.committed.set(partition, 99)
       const consumer = await it.join({ from: 'end', autoCommit: { everyMs: 60_000 } })
       const reading = consumer.records().next()
@@ -133,13 +133,13 @@ for (const [name, open] of [
     test(`${name}: a partition ${whose} keeps the member from no other one`, async () => {
       const it = await open()
       it.committed.set(1, 5)
-      ledElsewhere(it as World, { 2: leader })
+      ledElsewhere(it as Fixture, { 2: leader })
       const consumer = await it.join({})
       const records = consumer.records()
       const seen: string[] = []
       for (let count = 0; count < END + 1; count++) seen.push(await take(it, records))
       assert.deepEqual(seen.sort(), ['0:0', '0:1', '0:2', '0:3', '0:4', '0:5', '1:5'])
-      ledElsewhere(it as World, {})
+      ledElsewhere(it as Fixture, {})
       assert.equal(await take(it, records), '2:0')
       await settled(it.time, consumer.leave(), 1000)
     })

@@ -5,14 +5,14 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { metadataAnswer, settled } from '../testing/fake-broker.ts'
-import { classicWorld, nextWorld, take } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 
 const STATIC = { groupInstanceId: 'i', autoCommit: { everyMs: 1e9 }, processingTimeoutMs: 1e9 }
 
 /** A coordinator that tells members by their instance id (KIP-345), and leaves a leader that comes back as it was. */
-async function staticWorld() {
-  const it = await classicWorld()
+async function staticFixture() {
+  const it = await classicFixture()
   let processes = 0
   it.broker.on(JoinGroup, ({ memberId, groupInstanceId, protocols }) => {
     it.events.push(`join ${memberId === '' ? 'new' : memberId} as ${groupInstanceId}`)
@@ -30,7 +30,7 @@ async function staticWorld() {
 const placesOf = ({ assignment }: GroupConsumer) => assignment.map(({ partition, offset }) => `${partition}@${offset}`)
 
 test('classic: a static member does not leave the group, and continues in its partitions when it comes back', async () => {
-  const it = await staticWorld()
+  const it = await staticFixture()
   const first = await it.join(STATIC)
   assert.deepEqual(it.happened(), ['join new as i', 'sync 1', 'assigned 0,1,2'])
   const records = first.records()
@@ -50,7 +50,7 @@ test('classic: a static member does not leave the group, and continues in its pa
 })
 
 test('classic: a leader that comes back to a stable group still sees new partitions', async () => {
-  const it = await staticWorld()
+  const it = await staticFixture()
   await settled(it.time, (await it.join(STATIC)).leave(), 1000)
   const consumer = await it.join(STATIC)
   await it.time.run(600_000)
@@ -64,7 +64,7 @@ test('classic: a leader that comes back to a stable group still sees new partiti
 })
 
 test('consumer protocol: a static member says that it will be back, and comes back with another member id', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const first = await it.join(STATIC)
   const records = first.records()
   for (const expected of ['0:0', '0:1', '0:2']) assert.equal(await take(it, records), expected)
@@ -83,8 +83,8 @@ test('consumer protocol: a static member says that it will be back, and comes ba
 })
 
 /** A coordinator that has an instance id held by who joined last, until that member itself says that it goes (KIP-848). */
-async function holdingWorld(holder: { memberId: string; isAway: boolean } | null = null) {
-  const it = await nextWorld()
+async function holdingFixture(holder: { memberId: string; isAway: boolean } | null = null) {
+  const it = await nextFixture()
   const state = { holder, loses: false, fences: false }
   it.script.next = ({ memberId, memberEpoch }) => {
     const held = state.holder
@@ -100,7 +100,7 @@ async function holdingWorld(holder: { memberId: string; isAway: boolean } | null
 }
 
 test('consumer protocol: a static member that never got the response to its join takes its instance id back', async () => {
-  const it = await holdingWorld()
+  const it = await holdingFixture()
   it.state.loses = true
   const consumer = await it.join(STATIC)
   await it.time.run(2000)
@@ -110,7 +110,7 @@ test('consumer protocol: a static member that never got the response to its join
 })
 
 test('consumer protocol: a static member that was fenced takes its instance id back', async () => {
-  const it = await holdingWorld()
+  const it = await holdingFixture()
   const consumer = await it.join(STATIC)
   it.happened()
   it.state.fences = true
@@ -122,14 +122,14 @@ test('consumer protocol: a static member that was fenced takes its instance id b
 
 test('consumer protocol: a live member keeps its instance id', async () => {
   const other = { memberId: 'other', isAway: false }
-  const it = await holdingWorld(other)
+  const it = await holdingFixture(other)
   const consumer = await it.join(STATIC)
   await assert.rejects(consumer.records().next(), /a live member holds this group.instance.id/)
   assert.equal(it.state.holder, other)
 })
 
 test('a member that comes back while another one has its instance id loses its partitions and commits nothing', async () => {
-  const [classic, next] = [await staticWorld(), await nextWorld()]
+  const [classic, next] = [await staticFixture(), await nextFixture()]
   const consumers = [await classic.join(STATIC), await next.join(STATIC)]
   for (const it of [classic, next]) it.happened()
   classic.script.heartbeat = 'FENCED_INSTANCE_ID'

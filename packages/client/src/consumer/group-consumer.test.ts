@@ -9,11 +9,11 @@ import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
 
 test('classic: a member joins with the id that it is given, leads, reads from what is committed, commits and leaves', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.committed.set(1, 4)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   assert.deepEqual(it.happened(), ['join new with ', 'join m with ', 'sync 1', 'assigned 0,1,2'])
@@ -46,7 +46,7 @@ test('classic: a member joins with the id that it is given, leads, reads from wh
 })
 
 test('classic, eager: before it joins again a member lets the application finish, and commits', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
   it.happened()
   const records = consumer.records()
@@ -66,7 +66,7 @@ test('classic, eager: before it joins again a member lets the application finish
 })
 
 test('classic, cooperative: what goes is committed and revoked, the rest is read on, and the member joins again', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
   it.script.assigned = places(0, 1)
@@ -88,7 +88,7 @@ test('classic, cooperative: what goes is committed and revoked, the rest is read
 })
 
 test('classic: a member that was thrown out loses its partitions without a commit, and joins as another one', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
   it.script.heartbeat = 'UNKNOWN_MEMBER_ID'
@@ -98,7 +98,7 @@ test('classic: a member that was thrown out loses its partitions without a commi
 })
 
 test('classic: a fenced instance id ends the consumer with what to do; a moved coordinator is found again', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join()
   const found = it.broker.count(FindCoordinator)
   it.script.heartbeat = 'NOT_COORDINATOR'
@@ -116,7 +116,7 @@ test('classic: a fenced instance id ends the consumer with what to do; a moved c
 })
 
 test('consumer protocol: revoke first, then acknowledge, and only then read what is new', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   assert.deepEqual(it.happened(), ['beat 0 with [] full', 'assigned 0,1', 'beat 1 with [0,1]'])
@@ -137,7 +137,7 @@ test('consumer protocol: revoke first, then acknowledge, and only then read what
 })
 
 test('consumer protocol: a fenced member loses its partitions and joins again from epoch 0', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
   it.script.next = () => {
@@ -152,7 +152,7 @@ test('consumer protocol: a fenced member loses its partitions and joins again fr
 })
 
 test('consumer protocol: after a lost connection everything is said again', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
   it.script.next = () => {
@@ -166,7 +166,7 @@ test('consumer protocol: after a lost connection everything is said again', asyn
 })
 
 test('consumer protocol: an instance id that is in use is an error that says what to do', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   it.script.next = () => ({ errorCode: errorCode('UNRELEASED_INSTANCE_ID') })
   const consumer = await it.join({ groupInstanceId: 'i' })
   await it.time.run(10_000)
@@ -174,7 +174,7 @@ test('consumer protocol: an instance id that is in use is an error that says wha
 })
 
 test('a commit waits for a rebalance to end, and is refused where the member was thrown out', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   const offsets = [{ topic: 't', partition: 0, offset: 3 }]
   it.happened()
@@ -192,7 +192,7 @@ test('a commit waits for a rebalance to end, and is refused where the member was
 })
 
 test('a partition is not released while a commit of it is retried, which would replace the commits of the next member', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: false })
   it.happened()
@@ -211,7 +211,7 @@ test('a partition is not released while a commit of it is retried, which would r
 })
 
 test('a partition is not released while a commit of the program waits behind one of the consumer', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   const answers: ErrorName[] = ['COORDINATOR_LOAD_IN_PROGRESS', 'NONE']
@@ -230,7 +230,7 @@ test('a partition is not released while a commit of the program waits behind one
 })
 
 test('a commit of partitions that are lost meanwhile is not tried again, also where the member gets them back', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   it.script.commit = () => 'COORDINATOR_LOAD_IN_PROGRESS'
   const refused = assert.rejects(
@@ -251,7 +251,7 @@ test('a commit of partitions that are lost meanwhile is not tried again, also wh
 })
 
 test('a member whose group was deleted while it was cut off joins anew, also where a commit finds out first', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 500 } })
   it.script.commit = () => 'GROUP_ID_NOT_FOUND'
   const records = consumer.records()
@@ -266,7 +266,7 @@ test('a member whose group was deleted while it was cut off joins anew, also whe
 })
 
 test('an application that asks for nothing leaves the group, and is told', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   const records = consumer.records()
   await take(it, records)
@@ -280,7 +280,7 @@ test('an application that asks for nothing leaves the group, and is told', async
 })
 
 test('a reader that leaves in the middle of a batch and comes back misses nothing', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
   const first = consumer.records()
@@ -293,7 +293,7 @@ test('a reader that leaves in the middle of a batch and comes back misses nothin
 })
 
 test('leaving takes no longer than its bound where the coordinator is silent', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join()
   it.broker.on(OffsetCommit, () => null)
   it.broker.on(LeaveGroup, () => null)
@@ -301,7 +301,7 @@ test('leaving takes no longer than its bound where the coordinator is silent', a
 })
 
 test('a partition that is lost during onAssigned is not read', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const prepared = deferred<void>()
   let calls = 0
   const consumer = await it.join({ onAssigned: async () => await (calls++ === 0 ? prepared.promise : undefined) })
@@ -320,7 +320,7 @@ test('a partition that is lost during onAssigned is not read', async () => {
 })
 
 test('a reader that does not wait any longer leaves the consumer as it is', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
   const first = consumer.records()
@@ -337,7 +337,7 @@ test('a reader that does not wait any longer leaves the consumer as it is', asyn
 })
 
 test('a reader of records that does not go on gets the reason before the next one, and the rest stays for another', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
   const patience = new AbortController()
@@ -350,7 +350,7 @@ test('a reader of records that does not go on gets the reason before the next on
 })
 
 test('classic: a member tells an old broker, too, that it leaves', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const left: string[] = []
   const farewell = ({ memberId }: { memberId: string }) => {
     left.push(memberId)
@@ -365,7 +365,7 @@ test('classic: a member tells an old broker, too, that it leaves', async () => {
 
 for (const sessionTimeoutMs of [6_000, 45_000]) {
   test(`classic: a member whose connection is dead is heard on a new one before its session of ${sessionTimeoutMs} ms ends`, async () => {
-    const it = await classicWorld()
+    const it = await classicFixture()
     const consumer = await it.join({ sessionTimeoutMs })
     const heardMs: number[] = []
     let lost = 0
@@ -384,7 +384,7 @@ for (const sessionTimeoutMs of [6_000, 45_000]) {
 }
 
 test('classic: a member whose connection dies while it is told its partitions asks for them on a new one', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   let asked = 0
   it.broker.on(SyncGroup, () => {
     return ++asked === 1 ? null : { errorCode: 0, assignment: encodeAssignment(places(0, 1, 2)) }

@@ -7,7 +7,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 
@@ -15,7 +15,7 @@ const FAILURE = new Error('the database is unavailable')
 const BACKOFF = { firstMs: 10, maxMs: 10 }
 
 async function transactional(options: { groupInstanceId?: string } = {}) {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const { id } = serveTransactions(it, 2)
   // A connection learns the broker's APIs when it opens.
   it.broker.hangUp()
@@ -26,7 +26,7 @@ async function transactional(options: { groupInstanceId?: string } = {}) {
 
 for (const concurrency of [1, 3, { keys: 3 }]) {
   test(`concurrency ${JSON.stringify(concurrency)}: the context counts the attempts, and commits its own partition`, async () => {
-    const it = await classicWorld()
+    const it = await classicFixture()
     const consumer = await it.join({ autoCommit: false })
     const attempts: number[] = []
     const reading = consumer.forEach(
@@ -48,7 +48,7 @@ for (const concurrency of [1, 3, { keys: 3 }]) {
 for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
   for (const setAt of [-1, 0, 1]) {
     test(`autoCommit ${autoCommit !== false}: a commit that was prepared at offset ${setAt} skips no record in progress`, async () => {
-      const it = await classicWorld()
+      const it = await classicFixture()
       it.script.assigned = places(0)
       const consumer = await it.join({ autoCommit })
       const commitLater = (): void => void it.time.sleep(100).then(async () => await consumer.commit())
@@ -82,7 +82,7 @@ test('the context of a call that has failed commits nothing of its record', asyn
 })
 
 test('a revocation aborts the signal, and a handler that gives up uses no attempt and makes no dead letter', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
   const reading = consumer.forEach(
@@ -161,7 +161,7 @@ test('a transaction whose loop was ended by leave commits no output without its 
 
 /** One batch with more records than get an async context of their own in any case. */
 async function longRun() {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const builder = new BatchBuilder()
   for (let count = 0; count < 10_010; count++) builder.append({ timestampMs: 1, key: null, value: null })
   const records = Buffer.from(builder.build())
@@ -199,7 +199,7 @@ test('a first commit late in a long run skips no record in progress, and later o
 })
 
 test('with keys, leave in a handler waits for the other handlers of its partition, and commits their records', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
   const reading = consumer.forEach(
@@ -214,7 +214,7 @@ test('with keys, leave in a handler waits for the other handlers of its partitio
 })
 
 test('handlers that all call leave do not wait for each other', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ onLost: (lost) => assert.deepEqual(lost, []) })
   const reading = consumer.forEach(
     async ({ partition }) => {
@@ -228,7 +228,7 @@ test('handlers that all call leave do not wait for each other', async () => {
 
 test('a consumer that has left disables its async context, which Node 22 would never free', async (t) => {
   const disable = t.mock.method(AsyncValue.prototype, 'disable')
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join()
   await settled(it.time, consumer.leave(), 1000)
   assert.equal(disable.mock.callCount(), 1)

@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { END, nextWorld, places, take } from '../testing/group-fixture.ts'
+import { END, nextFixture, places, take } from '../testing/group-fixture.ts'
 
 /** The member has joined, and has no partitions until `assign`. */
 async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; topics?: string[] }) {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const log = { endOffset, delayMs: 0 }
   it.broker.on(ListOffsets, async ({ topics }) => {
     if (log.delayMs > 0) await it.time.sleep(log.delayMs)
@@ -75,7 +75,7 @@ test('a member that gets no partitions becomes ready, and one that has left does
 })
 
 test('forEach resolves when the member has left, and a later call rejects', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   const consumer = await it.join()
   const reading = consumer.forEach(() => {})
   await it.time.run(100)
@@ -92,7 +92,7 @@ test('forEach resolves when the member has left, and a later call rejects', asyn
 })
 
 test('a subscribe that is repeated after a failure begins at the end of the new topic', async () => {
-  const it = await nextWorld()
+  const it = await nextFixture()
   let isReachable = true
   it.broker.on(Metadata, () => {
     if (isReachable) return metadataAnswer({ names: ['t'], partitions: 3 })

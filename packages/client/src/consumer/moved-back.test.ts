@@ -6,7 +6,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { fakeCluster, metadataAnswer, settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, places } from '../testing/group-fixture.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
@@ -21,8 +21,8 @@ function records(offset: number, count: number): Buffer {
 }
 
 /** One batch with the offsets 0 to 5. A fetch beyond the end is refused. */
-async function cutBackWorld() {
-  const it = await classicWorld()
+async function cutBackFixture() {
+  const it = await classicFixture()
   it.script.assigned = places(0)
   it.committed.set(0, 99)
   const log = records(0, END)
@@ -48,7 +48,7 @@ async function cutBackWorld() {
 }
 
 test('a batch whose handler fails is delivered again also where the log ends before the committed offset', async () => {
-  const it = await cutBackWorld()
+  const it = await cutBackFixture()
   const consumer = await it.join({ from: 'beginning' })
   const failing = consumer.forEachBatch(() => {
     throw new Error('no')

@@ -23,7 +23,7 @@ function record(offset: number): Buffer {
 }
 
 /** A leader that sends readers of rack `b` to broker 2, which has what the test gives it; 1 serves what 2 refuses. */
-async function world() {
+async function fixture() {
   const cluster = await fakeCluster()
   const near = await FakeBroker.start(cluster.network.join('near'), 9092)
   const state = {
@@ -81,7 +81,7 @@ async function world() {
 }
 
 test('a consumer with a rack reads from the replica that the leader names', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 3
   const reader = w.read('b')
   for (let i = 0; i < 3; i++) assert.equal(await reader.next(), i)
@@ -89,7 +89,7 @@ test('a consumer with a rack reads from the replica that the leader names', asyn
 })
 
 test('a consumer without a rack reads from the leader', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 1
   await w.read(undefined).next()
   assert.equal(w.asked[0], '1@0')
@@ -98,7 +98,7 @@ test('a consumer without a rack reads from the leader', async () => {
 })
 
 test('the leader is asked for the nearest replica again when metadata counts as old', async () => {
-  const w = await world()
+  const w = await fixture()
   const reader = w.read('b')
   const next = reader.next(2 * AGE_MS_MAX)
   await next.catch(() => undefined)
@@ -113,7 +113,7 @@ for (const error of [
   'UNKNOWN_TOPIC_ID',
 ] as const) {
   test(`where the replica answers ${error} the leader is asked again`, async () => {
-    const w = await world()
+    const w = await fixture()
     Object.assign(w.state, { end: 2, nearError: error })
     const reader = w.read('b')
     const next = reader.next(300)
@@ -126,7 +126,7 @@ for (const error of [
 }
 
 test('a replica that has lost records does not move the reader back', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 2
   const reader = w.read('b')
   for (let i = 0; i < 2; i++) assert.equal(await reader.next(), i)
@@ -135,7 +135,7 @@ test('a replica that has lost records does not move the reader back', async () =
 })
 
 test('a replica that is gone, or that the cluster does not show, sends the consumer back to the leader', async () => {
-  const w = await world()
+  const w = await fixture()
   Object.assign(w.state, { end: 2, sentTo: 7 })
   const reader = w.read('b')
   const next = reader.next(1000)
@@ -151,7 +151,7 @@ test('a replica that is gone, or that the cluster does not show, sends the consu
 })
 
 test('a broker that lost its leadership while the reader connected is not asked', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 1
   w.network.cut('client', 'broker')
   const next = w.read(undefined).next(500)
@@ -166,7 +166,7 @@ test('a broker that lost its leadership while the reader connected is not asked'
 })
 
 test('a leader with an older epoch than the records that were read or committed is not asked', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 1
   const next = w.read(undefined, { lastEpoch: 1 }).next(3000)
   w.state.led = { leaderId: NEAR, leaderEpoch: 1 }
@@ -175,7 +175,7 @@ test('a leader with an older epoch than the records that were read or committed 
 })
 
 test('if no newer leader is found, the known one is asked in the end', async () => {
-  const w = await world()
+  const w = await fixture()
   w.state.end = 1
   assert.equal(await w.read(undefined, { lastEpoch: 1 }).next(40_000), 0)
   assert.deepEqual(w.asked.slice(0, 1), ['1@0'])

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, places, take } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -12,7 +12,7 @@ const ALL = [0, 1, 2, 3, 4, 5]
 
 /** A member of a classic group that notes the records of each partition. */
 async function member(options: Partial<GroupConsumerOptions> = {}) {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
   it.happened()
   const seen: [number[], number[], number[]] = [[], [], []]

@@ -9,7 +9,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { classicWorld, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, places, take } from '../testing/group-fixture.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
@@ -20,7 +20,7 @@ const END = 10
 const REFRESH_MS = 5000
 
 /** Brokers that tell each what `told` says of the name; the last of those that are listed leads, and has ten records. */
-async function world(listed: readonly number[] = [1, 2, 3], offset = 0) {
+async function fixture(listed: readonly number[] = [1, 2, 3], offset = 0) {
   const { time, network, broker, open } = await fakeCluster()
   const others = [await FakeBroker.start(network.join('b2'), 9092), await FakeBroker.start(network.join('b3'), 9092)]
   const told = [TOPIC_ID, TOPIC_ID, TOPIC_ID]
@@ -74,7 +74,7 @@ function record(offset: number): Buffer {
 }
 
 test('a reader keeps its position if only one broker names another topic id', async () => {
-  const { told, refresh, next } = await world()
+  const { told, refresh, next } = await fixture()
   assert.equal(await next(), 0)
   for (const [offset, topicId] of [OTHER_ID, TOPIC_ID, OTHER_ID].entries()) {
     told[0] = topicId
@@ -84,7 +84,7 @@ test('a reader keeps its position if only one broker names another topic id', as
 })
 
 test('a reader begins anew when most brokers name another topic id', async () => {
-  const { told, refresh, next } = await world()
+  const { told, refresh, next } = await fixture()
   assert.deepEqual([await next(), await next()], [0, 1])
   Object.assign(told, [OTHER_ID, TOPIC_ID, OTHER_ID])
   await refresh()
@@ -94,7 +94,7 @@ test('a reader begins anew when most brokers name another topic id', async () =>
 })
 
 test('a reader begins anew if the only remaining broker names another topic id', async () => {
-  const { told, refresh, next } = await world([1])
+  const { told, refresh, next } = await fixture([1])
   assert.deepEqual([await next(), await next()], [0, 1])
   told[0] = OTHER_ID
   await refresh()
@@ -103,13 +103,13 @@ test('a reader begins anew if the only remaining broker names another topic id',
 })
 
 test('a new reader begins at its offset, even if its client still knows a deleted topic of the same name', async () => {
-  const { told, next } = await world([1, 2, 3], 5)
+  const { told, next } = await fixture([1, 2, 3], 5)
   told.fill(OTHER_ID)
   assert.deepEqual([await next(), await next()], [5, 6])
 })
 
 test('an offset of a deleted topic is not stored for the topic that was created again', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.script.assigned = places(0)
   // The coordinator knows the new topic before the consumer does.
   const stored: number[] = []
@@ -130,7 +130,7 @@ test('an offset of a deleted topic is not stored for the topic that was created 
 })
 
 test('a member does not begin at an offset that was committed for the topic before', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   let current = TOPIC_ID
   it.broker.on(Metadata, () => {
     const answer = metadataAnswer({ names: ['t'], partitions: 3 })

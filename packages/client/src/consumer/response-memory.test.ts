@@ -4,7 +4,7 @@ import { ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld } from '../testing/group-fixture.ts'
+import { classicFixture } from '../testing/group-fixture.ts'
 import { FetchedBatch } from './fetched-batch.ts'
 import { ResponseMemory } from './response-memory.ts'
 
@@ -71,7 +71,7 @@ test('responses of nearly the same size get the same memory, also if each one is
 })
 
 test('records that a program keeps stay as they are, whichever way it reads', async () => {
-  const it = await classicWorld()
+  const it = await classicFixture()
   it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {
       const records = fetchOffset < 4 ? Buffer.concat([batchAt(0), batchAt(2)]) : Buffer.alloc(0)

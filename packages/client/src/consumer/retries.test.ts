@@ -5,7 +5,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { ProducerFencedError, SchemaRegistryError } from '../errors.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { deadLetterOf } from './group/dead-letters.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -14,11 +14,11 @@ const FAILURE = new Error('the database is away')
 const ALL = [0, 1, 2, 3, 4, 5]
 const BACKOFF = { firstMs: 1000, maxMs: 4000 }
 
-async function member<World extends Awaited<ReturnType<typeof classicWorld>>>(
-  world: () => Promise<World>,
+async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(
+  fixture: () => Promise<Fixture>,
   options: Partial<GroupConsumerOptions> = {},
 ) {
-  const it = await world()
+  const it = await fixture()
   const consumer = await it.join({ autoCommit: { everyMs: 100 }, ...options })
   it.happened()
   const seen: [number[], number[], number[]] = [[], [], []]
@@ -40,7 +40,7 @@ async function member<World extends Awaited<ReturnType<typeof classicWorld>>>(
 }
 
 test('a record that fails is handled again after a pause, while other partitions go on', async () => {
-  const it = await member(classicWorld, { processingTimeoutMs: 4000 })
+  const it = await member(classicFixture, { processingTimeoutMs: 4000 })
   const times: number[] = []
   const reading = it.consumer.forEach(
     ({ partition, offset }) => {
@@ -68,7 +68,7 @@ test('a record that fails is handled again after a pause, while other partitions
 })
 
 test('after the last attempt the call rejects with the error, and the record comes again', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   let count = 0
   const fail = (): never => {
     count++
@@ -85,7 +85,7 @@ test('after the last attempt the call rejects with the error, and the record com
 
 for (const way of ['forEach', 'forEachBatch'] as const) {
   test(`${way}: what fails for good is committed when it is stored in the dead-letter topic`, async () => {
-    const it = await member(classicWorld)
+    const it = await member(classicFixture)
     const reading = it.consumer[way](
       (item) => {
         const offset = 'offset' in item ? item.offset : item.records()[0]!.offset
@@ -106,7 +106,7 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
 }
 
 test('a record that cannot be stored in the dead-letter topic is not committed', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   it.producer.error = new Error('no such topic')
   const deadLetters = { producer: it.producer, topic: 'dead' }
   const fail = (): never => {
@@ -119,7 +119,7 @@ test('a record that cannot be stored in the dead-letter topic is not committed',
 })
 
 test('a record whose schema registry is away is no dead letter, and comes again', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const deadLetters = { producer: it.producer, topic: 'dead' }
   const fail = (): never => {
     throw new SchemaRegistryError('It is away', 'away')
@@ -132,7 +132,7 @@ test('a record whose schema registry is away is no dead letter, and comes again'
 })
 
 test('a partition is revoked at once while one of its records waits for the next attempt', async () => {
-  const it = await member(nextWorld, { autoCommit: { everyMs: 1e6 } })
+  const it = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
   const reading = it.consumer.forEach(
     ({ partition, offset }) => {
       if (partition === 0 && offset === 1) throw FAILURE
@@ -150,7 +150,7 @@ test('a partition is revoked at once while one of its records waits for the next
 })
 
 test('a number of attempts that is none is refused', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   for (const attempts of [0, 1.5, Number.NaN])
     await assert.rejects(
       it.consumer.forEach(() => void assert.fail(), { attempts }),
@@ -210,7 +210,7 @@ test('a dead letter has the message of an object that is no Error', () => {
 })
 
 test('a rebalance uses up no attempt, and a fenced producer ends the call without a dead letter', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const attempts: number[] = []
   const reading = it.consumer.forEach(
     ({ partition }, { attempt }) => {
@@ -225,7 +225,7 @@ test('a rebalance uses up no attempt, and a fenced producer ends the call withou
 })
 
 test('a seek ends the pause before the next attempt', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const reading = it.consumer.forEach(
     ({ partition, offset }) => {
       if (partition === 0 && offset === 1) throw FAILURE

@@ -4,7 +4,7 @@ import { errorCode } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld } from '../testing/group-fixture.ts'
+import { classicFixture } from '../testing/group-fixture.ts'
 import { AssignedConsumer } from './assigned-consumer.ts'
 
 function batchAt(baseOffset: number): Buffer {
@@ -14,8 +14,8 @@ function batchAt(baseOffset: number): Buffer {
 }
 
 /** A broker with three partitions. It keeps a session, and answers an incremental request with news only. */
-async function world() {
-  const it = await classicWorld()
+async function fixture() {
+  const it = await classicFixture()
   /** The end of each partition, and where the reader is. */
   const ends = [0, 0, 0]
   const read = [0, 0, 0]
@@ -56,7 +56,7 @@ async function world() {
 }
 
 test('from its second request on a reader has a session, names what has changed, and ends the session', async () => {
-  const it = await world()
+  const it = await fixture()
   await it.time.run(1600)
   it.ends[1] = 2
   await it.time.run(1500)
@@ -74,7 +74,7 @@ test('from its second request on a reader has a session, names what has changed,
 })
 
 test('a reader that closes during a long poll ends its session at once, on another connection', async () => {
-  const it = await world()
+  const it = await fixture()
   await it.time.run(1600)
   await settled(it.time, it.consumer[Symbol.asyncDispose]())
   assert.equal(it.requests.at(-1), '7/-1  -')
@@ -85,7 +85,7 @@ test('a reader whose session is refused begins another one at once, and misses n
     ['FETCH_SESSION_ID_NOT_FOUND', '0/0 0,1,2 -'],
     ['INVALID_FETCH_SESSION_EPOCH', '7/0 0,1,2 -'],
   ] as const) {
-    const it = await world()
+    const it = await fixture()
     await it.time.run(1600)
     it.requests.length = 0
     it.refuse(error)

@@ -20,7 +20,7 @@ const NAMES = ['gap', 'accept', 'release', 'reject', 'renew']
 type Refusal = { readonly whole: ErrorName } | { readonly partition: ErrorName } | 'hang-up' | null
 
 /** A broker that gives three records to the first session, and one more to each later one. */
-async function world() {
+async function fixture() {
   const { broker, time, open } = await fakeCluster({ partitions: 2 })
   const coordinator = { nodeId: 1, host: 'broker', port: 9092, errorCode: 0 }
   broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
@@ -79,7 +79,7 @@ async function world() {
 }
 
 test('a commit rejects for what was refused since the last one, also if that was under way', async () => {
-  await using it = await world()
+  await using it = await fixture()
   for (const isUnderWay of [true, false]) {
     const record = await it.next()
     record.accept()
@@ -95,7 +95,7 @@ test('a commit rejects for what was refused since the last one, also if that was
 })
 
 test('each of two commits learns of the records that were said before it', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const [first, second] = [await it.next(), await it.next()]
   first.accept()
   await it.time.settle()
@@ -110,7 +110,7 @@ test('each of two commits learns of the records that were said before it', async
 })
 
 test('what is said again after a lost session does not replace what was said since then', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const record = await it.next()
   record.renew()
   await it.time.settle()
@@ -124,7 +124,7 @@ test('what is said again after a lost session does not replace what was said sin
 })
 
 test('records that the program has not begun with are left to others when the connection is lost', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const record = await it.next()
   record.accept()
   await it.time.settle()
@@ -136,7 +136,7 @@ test('records that the program has not begun with are left to others when the co
 })
 
 test('a record whose lock could not be renewed does not begin after its end', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const stop = new AbortController()
   const begun: number[] = []
   const first = deferred<void>()
@@ -160,7 +160,7 @@ test('a record whose lock could not be renewed does not begin after its end', as
 })
 
 test('a member asks for one record for each free handler, from all partitions of its topics', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const asked: unknown[] = []
   it.broker.on(ShareFetch, async ({ topics, maxRecords, shareAcquireMode, maxWaitMs }) => {
     asked.push([maxRecords, shareAcquireMode, topics[0]?.partitions.map(({ partitionIndex }) => partitionIndex)])
@@ -173,7 +173,7 @@ test('a member asks for one record for each free handler, from all partitions of
 })
 
 test('a lost lock aborts its handler, and nothing more is sent about its record', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const [lost, settledOne] = [await it.next(), await it.next()]
   settledOne.accept()
   await it.time.settle()
@@ -186,7 +186,7 @@ test('a lost lock aborts its handler, and nothing more is sent about its record'
 })
 
 test('acknowledgements that were rejected together with a lost lock are retried without it', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const [renewed, expired] = [await it.next(), await it.next()]
   renewed.renew()
   await it.time.settle()
@@ -199,14 +199,14 @@ test('acknowledgements that were rejected together with a lost lock are retried 
 })
 
 test('a commit after leaving settles', async () => {
-  await using it = await world()
+  await using it = await fixture()
   await it.next()
   await settled(it.time, it.consumer.leave(), 6_000)
   await settled(it.time, it.consumer.commit(), 100)
 })
 
 test('disposing the client ends a consumer that is reading', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const handled = it.consumer.forEach(() => {})
   handled.catch(() => undefined)
   await it.time.run(500)
@@ -216,7 +216,7 @@ test('disposing the client ends a consumer that is reading', async () => {
 })
 
 test("a topic that the member may not read is reported once, and ends only a queue's worker", async () => {
-  await using it = await world()
+  await using it = await fixture()
   const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), acknowledgeErrorCode: 0 }
   const row = { ...denied, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }
   it.broker.on(ShareFetch, async ({ maxWaitMs }) => {
@@ -233,7 +233,7 @@ test("a topic that the member may not read is reported once, and ends only a que
 })
 
 test('a record is released whatever its handler throws', async () => {
-  await using it = await world()
+  await using it = await fixture()
   const handler = (): never => {
     throw Object.create(null)
   }

@@ -3,18 +3,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, nextWorld, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, places } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 const FAILURE = new Error('the database is away')
 
 /** A member with three partitions of six records, and a handler that can be kept at given records. */
-async function member<World extends Awaited<ReturnType<typeof classicWorld>>>(
-  world: () => Promise<World>,
+async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(
+  fixture: () => Promise<Fixture>,
   options: Partial<GroupConsumerOptions> = {},
 ) {
-  const it = await world()
+  const it = await fixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
   it.happened()
   const seen: string[] = []
@@ -38,7 +38,7 @@ async function member<World extends Awaited<ReturnType<typeof classicWorld>>>(
 const ALL = [0, 1, 2, 3, 4, 5]
 
 test('a slow record holds up its own partition only, and nothing behind it is committed', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(3000)
@@ -63,7 +63,7 @@ for (const [way, concurrency, most] of [
   ['forEachBatch', 2, 2],
 ] as const) {
   test(`${way}: with concurrency ${concurrency}, ${most} of 3 partitions are processed at a time`, async () => {
-    const it = await member(classicWorld)
+    const it = await member(classicFixture)
     const running = new Set<number>()
     let runningMax = 0
     let count = 0
@@ -86,7 +86,7 @@ for (const [way, concurrency, most] of [
 }
 
 test('a concurrency that is no whole number from 1 on is refused', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   for (const concurrency of [0, -1, 1.5, Number.POSITIVE_INFINITY, Number.NaN])
     for (const asked of [concurrency, { keys: concurrency }, { keys: 1, partitions: concurrency }])
       await assert.rejects(it.consumer.forEach(it.handle, { concurrency: asked }), RangeError)
@@ -94,7 +94,7 @@ test('a concurrency that is no whole number from 1 on is refused', async () => {
 })
 
 test('with keys, later records of a partition are handled beside a slow one, and committed behind it', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } })
   await it.time.run(3000)
@@ -108,7 +108,7 @@ test('with keys, later records of a partition are handled beside a slow one, and
 })
 
 test('with keys, only the record that has failed is handled again', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const fail = async (record: ConsumerRecord): Promise<void> => {
     await it.handle(record)
     if (record.partition === 0 && record.offset === 1 && it.offsetsOf(0).filter((one) => one === 1).length < 3)
@@ -124,7 +124,7 @@ test('with keys, only the record that has failed is handled again', async () => 
 })
 
 test('batches are not handled by key', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   await assert.rejects(
     it.consumer.forEachBatch(() => {}, { concurrency: { keys: 2 } }),
     RangeError,
@@ -133,7 +133,7 @@ test('batches are not handled by key', async () => {
 })
 
 test('a partition that is revoked waits for its own record, and for no other one', async () => {
-  const it = await member(nextWorld, { autoCommit: { everyMs: 1e6 } })
+  const it = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
   const [own, other] = [it.keepAt('0:1'), it.keepAt('1:1')]
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(100)
@@ -151,7 +151,7 @@ test('a partition that is revoked waits for its own record, and for no other one
 })
 
 test('the processing time-out counts for each partition: others that make progress do not hide a handler that hangs', async () => {
-  const it = await member(classicWorld, { processingTimeoutMs: 8000 })
+  const it = await member(classicFixture, { processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(
     async ({ partition, offset }) => await it.time.sleep(partition === 0 && offset === 1 ? 60_000 : 3000),
     { concurrency: 3 },
@@ -167,7 +167,7 @@ test('the processing time-out counts for each partition: others that make progre
 })
 
 test('a handler that fails ends the call when the others have ended; only its record is handled again', async () => {
-  const it = await member(classicWorld)
+  const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(
     async (record) => {
@@ -193,7 +193,7 @@ test('a handler that fails ends the call when the others have ended; only its re
 })
 
 test('a handler that commits counts its own record as processed, and no record of another handler', async () => {
-  const it = await member(classicWorld, { autoCommit: false })
+  const it = await member(classicFixture, { autoCommit: false })
   it.keepAt('1:2')
   const reading = it.consumer.forEach(
     async (record) => {
@@ -217,7 +217,7 @@ test('a handler that commits counts its own record as processed, and no record o
 
 test('leave waits for all handlers, and one of them that leaves does not wait for itself', async () => {
   for (const isInside of [false, true]) {
-    const it = await member(classicWorld, { autoCommit: { everyMs: 1e6 } })
+    const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 } })
     const gates = [0, 1, 2].map((partition) => it.keepAt(`${partition}:1`))
     let leaving: Promise<void> = Promise.resolve()
     const reading = it.consumer.forEach(
@@ -241,7 +241,7 @@ test('leave waits for all handlers, and one of them that leaves does not wait fo
 })
 
 test('batches that wait for a slow handler do not keep the records of other partitions out of a full buffer', async () => {
-  const it = await member(classicWorld, { bufferBytesMax: 1 })
+  const it = await member(classicFixture, { bufferBytesMax: 1 })
   const gate = it.keepAt('0:0')
   const reading = it.consumer.forEach(it.handle, { concurrency: 2 })
   await it.time.run(5000)
@@ -254,7 +254,7 @@ test('batches that wait for a slow handler do not keep the records of other part
 })
 
 test('a group that changes while handlers run gives up each partition behind its last record', async () => {
-  const it = await member(classicWorld, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
+  const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
   const gate = it.keepAt('2:3')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(100)

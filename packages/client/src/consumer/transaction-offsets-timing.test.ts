@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicWorld, END, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, places } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
 /** An application that collects records, and writes them in one transaction. */
 async function collecting(onRevoked = (flush: () => Promise<void>) => flush()) {
-  const it = await classicWorld()
+  const it = await classicFixture()
   const served = serveTransactions(it, 2)
   // A connection learns the broker's APIs when it opens.
   it.broker.hangUp()

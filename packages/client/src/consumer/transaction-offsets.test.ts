@@ -8,11 +8,11 @@ import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.
 import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
 import { settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { classicWorld, nextWorld, places } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, places } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
-async function world(protocol: 'classic' | 'consumer') {
-  const it = protocol === 'classic' ? await classicWorld() : await nextWorld()
+async function fixture(protocol: 'classic' | 'consumer') {
+  const it = protocol === 'classic' ? await classicFixture() : await nextFixture()
   const served = serveTransactions(it, 2)
   // Connections learn what a broker speaks when they are opened.
   it.broker.hangUp()
@@ -24,7 +24,7 @@ async function world(protocol: 'classic' | 'consumer') {
 
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: each batch is transformed once, also where transactions fail`, async () => {
-    const { time, join, producer, id, happened } = await world(protocol)
+    const { time, join, producer, id, happened } = await fixture(protocol)
     const consumer = await join({ autoCommit: false })
     let attempts = 0
     const copy = async (signal: AbortSignal): Promise<void> => {
@@ -60,7 +60,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 }
 
 test('a transaction of one handler commits no record that another handler still works on', async () => {
-  const { time, join, producer, id, served, script } = await world('classic')
+  const { time, join, producer, id, served, script } = await fixture('classic')
   script.assigned = places(0, 1, 2)
   const consumer = await join({ autoCommit: false })
   const early: string[] = []
@@ -103,7 +103,7 @@ for (const [fate, hangUpAt] of [
   ['has never arrived', 'before'],
 ] as const) {
   test(`a batch is copied once although its commit, which ${fate}, has no answer until the delivery time-out`, async () => {
-    const { time, join, client, id, served, broker } = await world('consumer')
+    const { time, join, client, id, served, broker } = await fixture('consumer')
     broker.on(OffsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId, topics }) => {
         const partitions = [{ partitionIndex: 0, committedOffset: id.offsets.get(`${groupId} 0`) ?? -1 }]
@@ -140,7 +140,7 @@ for (const [fate, hangUpAt] of [
 }
 
 test('consumer protocol: a transaction commits although the group has a new epoch that the member learns a moment later', async () => {
-  const { time, join, producer, id, served, script, broker } = await world('consumer')
+  const { time, join, producer, id, served, script, broker } = await fixture('consumer')
   const consumer = await join({ autoCommit: false })
   let refusals = 0
   script.next = ({ memberEpoch }) => ({ memberEpoch: refusals > 0 ? 9 : memberEpoch })
@@ -173,7 +173,7 @@ test('consumer protocol: a transaction commits although the group has a new epoc
  * Partition 0 has a record. Partition 1 has the marker of a transaction and no records. So there is an offset to commit, but nothing that
  * was processed.
  */
-function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof world>>, 'broker' | 'time'>): void {
+function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>, 'broker' | 'time'>): void {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0, baseOffset: 0 }
   const builder = new BatchBuilder()
   builder.append({ timestampMs: 1, key: null, value: 'a' })
@@ -193,7 +193,7 @@ function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof world>>, '
 }
 
 test('a commit that is tried again leaves out a partition that another member has by now', async () => {
-  const { time, join, producer, id, served, broker, script } = await world('consumer')
+  const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })
   let refusals = 0
@@ -226,7 +226,7 @@ test('a commit that is tried again leaves out a partition that another member ha
 })
 
 test('a deleted topic does not hold up the transactions with records of other topics', async () => {
-  const { time, join, producer, id, served, broker, script } = await world('consumer')
+  const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })
   served.script.before = (api) => {
@@ -251,7 +251,7 @@ test('a deleted topic does not hold up the transactions with records of other to
 })
 
 test('a consumer that commits by itself is refused, and the transaction is aborted', async () => {
-  const { time, join, producer, id } = await world('classic')
+  const { time, join, producer, id } = await fixture('classic')
   const consumer = await join({})
   const sending = producer.transaction(async (tx) => {
     await tx.send('t', { partition: 1, value: 'x' })
@@ -263,7 +263,7 @@ test('a consumer that commits by itself is refused, and the transaction is abort
 })
 
 test('records of a partition that another member has by now are not committed', async () => {
-  const { time, join, producer, id, script } = await world('classic')
+  const { time, join, producer, id, script } = await fixture('classic')
   const consumer = await join({ autoCommit: false })
   const copying = consumer.forEachBatch(async (batch) => {
     await producer.transaction(async (tx) => {
@@ -279,7 +279,7 @@ test('records of a partition that another member has by now are not committed', 
 })
 
 test('records that were read before their partition went to another member are not committed', async () => {
-  const { time, join, producer, id, script } = await world('classic')
+  const { time, join, producer, id, script } = await fixture('classic')
   script.assigned = places(0, 1)
   const consumer = await join({ autoCommit: false })
   const read = consumer.batches()

@@ -16,14 +16,14 @@ import type { ProducerOptions } from './producer-options.ts'
 const BATCH_BYTES_MAX = 500
 const PARTITIONS = 3
 
-interface World {
+interface Fixture {
   readonly seed?: number
   readonly newCompress?: NewCompress
   readonly lostAnswerOneIn?: number
   readonly bytesMax?: number
 }
 
-async function world(options: ProducerOptions, { seed = 1, newCompress, lostAnswerOneIn, bytesMax }: World = {}) {
+async function fixture(options: ProducerOptions, { seed = 1, newCompress, lostAnswerOneIn, bytesMax }: Fixture = {}) {
   const cluster = await fakeCluster({ partitions: PARTITIONS })
   const random = seededRandom(seed)
   const logs = Array.from({ length: PARTITIONS }, () => new FakeLog())
@@ -60,7 +60,7 @@ for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
   test(`records are stored in order and once, though later batches are compressed first (${compression})`, async () => {
     for (const seed of [1, 2, 3, 4, 5]) {
       const sent = records(100)
-      const { time, logs, producer } = await world({ compression }, { seed, lostAnswerOneIn: 6 })
+      const { time, logs, producer } = await fixture({ compression }, { seed, lostAnswerOneIn: 6 })
       const { recordCount } = await settled(time, producer.sendBatch('t', sent), 60_000)
       assert.equal(recordCount, sent.length)
       assert.deepEqual(
@@ -74,13 +74,13 @@ for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
 
 test('the parts of a batch that its topic does not take are compressed and stored in order', async () => {
   const sent = records(100)
-  const { time, logs, producer } = await world({ compression: 'lz4', batchBytesMax: 5000 }, { bytesMax: 400 })
+  const { time, logs, producer } = await fixture({ compression: 'lz4', batchBytesMax: 5000 }, { bytesMax: 400 })
   await settled(time, producer.sendBatch('t', sent), 60_000)
   assert.deepEqual(logs[1]!.values, valuesOf(1, sent))
 })
 
 test('closing a producer delivers what is still being compressed', async () => {
-  const { time, logs, producer } = await world({ compression: 'zstd' })
+  const { time, logs, producer } = await fixture({ compression: 'zstd' })
   const sent = records(20)
   const sending = producer.sendBatch('t', sent)
   await settled(time, producer.close(), 1000)
@@ -89,7 +89,7 @@ test('closing a producer delivers what is still being compressed', async () => {
 })
 
 test('discarding a producer fails what is still being compressed, and nothing of it is sent later', async () => {
-  const { time, logs, producer } = await world({ compression: 'zstd' })
+  const { time, logs, producer } = await fixture({ compression: 'zstd' })
   const refused = assert.rejects(producer.sendBatch('t', records(20)), DisposedError)
   await settled(time, producer.discard())
   await refused
@@ -103,7 +103,7 @@ test('a batch that cannot be compressed fails alone', async () => {
     if (++calls === 2) throw new Error('no memory')
     return compressInPieces(codec, some, level)
   }
-  const { time, logs, producer } = await world({ compression: 'gzip' }, { newCompress })
+  const { time, logs, producer } = await fixture({ compression: 'gzip' }, { newCompress })
   const send = (value: string) => settled(time, producer.send('t', { partition: 0, value }), 10_000)
   await send('a')
   await assert.rejects(send('b'), /no memory/)

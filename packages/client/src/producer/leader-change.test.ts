@@ -15,7 +15,7 @@ const NOTICED_MS = 5_000
  * The first broker stores one batch, and does with the others what the test says. The next one leads later, and has not heard
  * of the producer, as when all that it wrote has expired there.
  */
-async function world() {
+async function fixture() {
   const cluster = await fakeCluster()
   const { time, broker: first, network } = cluster
   const next = await FakeBroker.start(network.join('next'), 9092)
@@ -65,7 +65,7 @@ function ledBy(leaderId: number) {
 
 for (const fate of ['refuses', 'hangs up'] as const) {
   test(`no batch overtakes one that the leader before still has, and then ${fate}`, async () => {
-    const { time, first, next, log, old, overtake } = await world()
+    const { time, first, next, log, old, overtake } = await fixture()
     const { sending } = await overtake()
     assert.equal(first.count(Produce), 2)
     assert.equal(next.count(Produce), 0)
@@ -76,7 +76,7 @@ for (const fate of ['refuses', 'hangs up'] as const) {
 }
 
 test('an old leader that never answers delays its partition by at most the request timeout', async () => {
-  const { time, log, overtake } = await world()
+  const { time, log, overtake } = await fixture()
   const { sending } = await overtake()
   await settled(time, sending, REQUEST_MS)
   assert.deepEqual(log.values, ['a', 'b', 'c'])

@@ -16,7 +16,7 @@ type ProduceRequest = RequestOf<typeof Produce>
 type Verdict = { error: ErrorName; baseOffset: number } | 'hang-up' | null
 
 /** A producer on a broker whose partitions are logs; `intercept` may answer instead of, or after, the log. */
-async function world(options: ProducerOptions & { partitions?: number } = {}) {
+async function fixture(options: ProducerOptions & { partitions?: number } = {}) {
   const { partitions = 1, ...producerOptions } = options
   const cluster = await fakeCluster({ partitions })
   const logs = Array.from({ length: partitions }, () => new FakeLog())
@@ -52,7 +52,7 @@ const values = (count: number, from = 0) => Array.from({ length: count }, (_, in
 const texts = (count: number) => values(count).map(({ value }) => value)
 
 test('records of one turn share a batch and each learns its own offset', async () => {
-  const { time, producer, broker } = await world()
+  const { time, producer, broker } = await fixture()
   const sends = Promise.all(values(10).map((record) => producer.send('t', record)))
   const stored = await settled(time, sends)
   assert.deepEqual(
@@ -63,7 +63,7 @@ test('records of one turn share a batch and each learns its own offset', async (
 })
 
 test('records that are sent while a batch is in flight gather in the next one', async () => {
-  const { time, producer, broker, logs } = await world()
+  const { time, producer, broker, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'first' }))
   const before = broker.count(Produce)
   const all = values(100).map(async (record) => await producer.send('t', record))
@@ -73,7 +73,7 @@ test('records that are sent while a batch is in flight gather in the next one', 
 })
 
 test('a lost reply does not store a batch twice', async () => {
-  const { time, producer, script, logs } = await world()
+  const { time, producer, script, logs } = await fixture()
   script.intercept = (append, attempt) => {
     const verdict = append()
     return attempt === 1 ? 'hang-up' : verdict
@@ -84,14 +84,14 @@ test('a lost reply does not store a batch twice', async () => {
 })
 
 test('order is kept when the first of several batches under way is refused for a moment', async () => {
-  const { time, producer, script, logs } = await world({ batchBytesMax: 200 })
+  const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(100)), 5000)
   assert.deepEqual(logs[0]!.values, texts(100))
 })
 
 test('order is kept and nothing doubled when connections break again and again', async () => {
-  const { time, producer, script, logs } = await world({ batchBytesMax: 300 })
+  const { time, producer, script, logs } = await fixture({ batchBytesMax: 300 })
   script.intercept = (append, attempt) => {
     if (attempt % 7 === 2) return 'hang-up'
     const verdict = append()
@@ -103,7 +103,7 @@ test('order is kept and nothing doubled when connections break again and again',
 })
 
 test('a broker that lost records of the producer gets the rest under a new epoch, in order', async () => {
-  const { time, producer, logs } = await world()
+  const { time, producer, logs } = await fixture()
   await settled(time, producer.sendBatch('t', values(3)))
   await settled(time, producer.sendBatch('t', values(2, 3)))
   logs[0]!.forget(2)
@@ -112,7 +112,7 @@ test('a broker that lost records of the producer gets the rest under a new epoch
 })
 
 test('a batch that is refused again and again after it was stored is stored once, however many follow it', async () => {
-  const { time, producer, script, logs } = await world({ batchBytesMax: 200 })
+  const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   await settled(time, producer.send('t', { value: 'first' }))
   let refusals = 3
   script.intercept = (append) => {
@@ -124,7 +124,7 @@ test('a batch that is refused again and again after it was stored is stored once
 })
 
 test('a fenced producer id is replaced by a new one', async () => {
-  const { time, producer, broker, script, logs } = await world()
+  const { time, producer, broker, script, logs } = await fixture()
   script.intercept = (append, attempt) => (attempt === 1 ? refused('INVALID_PRODUCER_EPOCH') : append())
   await settled(time, producer.sendBatch('t', values(2)), 5000)
   assert.equal(broker.count(InitProducerId), 2)
@@ -132,7 +132,7 @@ test('a fenced producer id is replaced by a new one', async () => {
 })
 
 test('an error that will not pass fails the records with what was refused and what to do', async () => {
-  const { time, producer, script } = await world()
+  const { time, producer, script } = await fixture()
   script.intercept = () => refused('MESSAGE_TOO_LARGE')
   const send = producer.send('t', { value: 'x' })
   await assert.rejects(
@@ -142,7 +142,7 @@ test('an error that will not pass fails the records with what was refused and wh
 })
 
 test('after a batch was given up, the next one is still stored', async () => {
-  const { time, producer, script, logs } = await world()
+  const { time, producer, script, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   script.intercept = () => refused('INVALID_RECORD')
   await assert.rejects(settled(time, producer.send('t', { value: 'b' })), /INVALID_RECORD/)
@@ -152,7 +152,7 @@ test('after a batch was given up, the next one is still stored', async () => {
 })
 
 test('a record that is not acknowledged within deliveryTimeoutMs fails with the reason', async () => {
-  const { time, producer, script } = await world({ deliveryTimeoutMs: 3000 })
+  const { time, producer, script } = await fixture({ deliveryTimeoutMs: 3000 })
   script.intercept = () => refused('NOT_ENOUGH_REPLICAS')
   const send = producer.send('t', { value: 'x' })
   await assert.rejects(
@@ -162,7 +162,7 @@ test('a record that is not acknowledged within deliveryTimeoutMs fails with the 
 })
 
 test('a record whose leader has a name that this machine does not know fails with that name', async () => {
-  const { time, broker, producer } = await world({ deliveryTimeoutMs: 5000 })
+  const { time, broker, producer } = await fixture({ deliveryTimeoutMs: 5000 })
   broker.on(Metadata, () => {
     const brokers = [{ nodeId: 1, host: 'inside.the.container', port: 9092 }]
     return { ...metadataAnswer({ names: ['t'], partitions: 1 }), brokers }
@@ -172,7 +172,7 @@ test('a record whose leader has a name that this machine does not know fails wit
 })
 
 test('deliveryTimeoutMs also ends the wait for a leader that takes a record and does not answer', async () => {
-  const { time, producer, broker } = await world({ deliveryTimeoutMs: 3000 })
+  const { time, producer, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   await settled(time, producer.send('t', { value: 'a' }))
   broker.on(Produce, () => null)
   await assert.rejects(settled(time, producer.send('t', { value: 'b' }), 4500), DeliveryTimeoutError)
@@ -180,7 +180,7 @@ test('deliveryTimeoutMs also ends the wait for a leader that takes a record and 
 })
 
 test('acks 1 has one batch of a partition under way, so that order needs no sequence', async () => {
-  const { time, producer, broker, script, logs } = await world({ acks: 1, batchBytesMax: 200 })
+  const { time, producer, broker, script, logs } = await fixture({ acks: 1, batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt % 3 === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(60)), 60_000)
   assert.deepEqual(logs[0]!.values, texts(60))
@@ -188,14 +188,14 @@ test('acks 1 has one batch of a partition under way, so that order needs no sequ
 })
 
 test('acks 0 is done once the bytes have left', async () => {
-  const { time, producer, logs } = await world({ acks: 0 })
+  const { time, producer, logs } = await fixture({ acks: 0 })
   assert.equal((await settled(time, producer.send('t', { value: 'x' }))).offset, -1)
   await time.settle()
   assert.deepEqual(logs[0]!.values, ['x'])
 })
 
 test('lingerMs delays a record so that others can join its batch, and flush ends the delay', async () => {
-  const { time, producer, broker } = await world({ lingerMs: 50 })
+  const { time, producer, broker } = await fixture({ lingerMs: 50 })
   await settled(time, producer.send('t', { value: 'a' }), 60)
   const second = producer.send('t', { value: 'b' })
   await time.run(40)
@@ -206,7 +206,7 @@ test('lingerMs delays a record so that others can join its batch, and flush ends
 })
 
 test('flush waits for records that are not taken yet, and they do not linger', async () => {
-  const { time, producer, logs } = await world({ lingerMs: 60_000, bufferBytesMax: 500 })
+  const { time, producer, logs } = await fixture({ lingerMs: 60_000, bufferBytesMax: 500 })
   const asked = producer.send('t', { value: 'while the topic is asked for' })
   await settled(time, producer.flush())
   await settled(time, asked)
@@ -217,7 +217,7 @@ test('flush waits for records that are not taken yet, and they do not linger', a
 })
 
 test('records do not linger while others wait for their room', async () => {
-  const { time, producer, logs } = await world({ lingerMs: 60_000, bufferBytesMax: 500 })
+  const { time, producer, logs } = await fixture({ lingerMs: 60_000, bufferBytesMax: 500 })
   const [first, second] = ['a', 'b'].map((letter) => producer.send('t', { value: letter.repeat(600) }))
   await settled(time, first!, 10)
   await assert.rejects(settled(time, second!, 1000), /Still pending/)
@@ -227,7 +227,7 @@ test('records do not linger while others wait for their room', async () => {
 })
 
 test('flush waits for a topic that does not exist until its records have failed', async () => {
-  const { time, producer } = await world({ topicTimeoutMs: 1000 })
+  const { time, producer } = await fixture({ topicTimeoutMs: 1000 })
   const failure = assert.rejects(producer.send('nope', { value: 'x' }), /does not exist/)
   const flushing = producer.flush()
   await assert.rejects(settled(time, flushing, 900), /Still pending/)
@@ -235,7 +235,7 @@ test('flush waits for a topic that does not exist until its records have failed'
 })
 
 test('records without a key stay together in a batch and change partition between batches', async () => {
-  const { time, producer, logs } = await world({ partitions: 4 })
+  const { time, producer, logs } = await fixture({ partitions: 4 })
   for (let round = 0; round < 40; round++) {
     const result = await settled(time, producer.sendBatch('t', values(5)))
     assert.equal(result.ranges.length, 1)
@@ -244,13 +244,13 @@ test('records without a key stay together in a batch and change partition betwee
 })
 
 test('records with a key go where every Kafka client puts them', async () => {
-  const { time, producer } = await world({ partitions: 4 })
+  const { time, producer } = await fixture({ partitions: 4 })
   const { partition } = await settled(time, producer.send('t', { key: 'foobar', value: null }))
   assert.equal(partition, (-790332482 & 0x7fffffff) % 4)
 })
 
 test('a full buffer makes callers wait, and one caller too many is refused', async () => {
-  const { time, producer, script, logs } = await world({ bufferBytesMax: 500, waitingSendsMax: 2 })
+  const { time, producer, script, logs } = await fixture({ bufferBytesMax: 500, waitingSendsMax: 2 })
   await settled(time, producer.send('t', { value: 'first' }))
   script.intercept = () => null
   const value = Buffer.alloc(600)
@@ -265,7 +265,7 @@ test('a full buffer makes callers wait, and one caller too many is refused', asy
 })
 
 test('records whose topic is looked for fill the buffer until they have failed', async () => {
-  const { time, producer } = await world({ bufferBytesMax: 500, topicTimeoutMs: 1000 })
+  const { time, producer } = await fixture({ bufferBytesMax: 500, topicTimeoutMs: 1000 })
   const failure = assert.rejects(producer.send('nope', { value: Buffer.alloc(600) }), /does not exist/)
   const writable = producer.writable()
   await assert.rejects(settled(time, writable, 900), /Still pending/)
@@ -273,13 +273,13 @@ test('records whose topic is looked for fill the buffer until they have failed',
 })
 
 test('a record larger than any request is refused at once and by size', async () => {
-  const { time, producer } = await world({ requestBytesMax: 1000 })
+  const { time, producer } = await fixture({ requestBytesMax: 1000 })
   await settled(time, producer.send('t', { value: Buffer.alloc(800) }))
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(1000) })), RecordTooLargeError)
 })
 
 test('a record that is larger than a request is sent alone', async () => {
-  const { time, producer, logs } = await world({ requestBytesMax: 1000, recordBytesMax: 5000 })
+  const { time, producer, logs } = await fixture({ requestBytesMax: 1000, recordBytesMax: 5000 })
   const sizes = [10, 4000, 20]
   await settled(
     time,
@@ -296,7 +296,7 @@ test('a record that is larger than a request is sent alone', async () => {
 })
 
 test('a timestamp that is no whole number of milliseconds is refused by name, and its neighbours are stored', async () => {
-  const { time, producer, logs } = await world()
+  const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   for (const timestampMs of [Number.NaN, 1.5, -2, 2 ** 53]) {
     const refused = assert.rejects(producer.send('t', { value: 'x', timestampMs }), /timestampMs .* whole number/)
@@ -307,7 +307,7 @@ test('a timestamp that is no whole number of milliseconds is refused by name, an
 })
 
 test('a record that cannot be written leaves no batch without records behind', async () => {
-  const { time, producer, logs } = await world()
+  const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   const headers = null as unknown as []
   await assert.rejects(settled(time, producer.send('t', { value: 'x', headers })), TypeError)
@@ -317,13 +317,13 @@ test('a record that cannot be written leaves no batch without records behind', a
 })
 
 test('a topic that does not exist fails its records by name once topicTimeoutMs has passed', async () => {
-  const { time, producer, broker } = await world({ topicTimeoutMs: 1000 })
+  const { time, producer, broker } = await fixture({ topicTimeoutMs: 1000 })
   await assert.rejects(settled(time, producer.send('nope', { value: 'x' }), 2000), /Topic "nope" does not exist/)
   assert.ok(broker.count(Metadata) > 5)
 })
 
 test('a leader that is not there yet is waited for', async () => {
-  const { time, producer, broker, logs } = await world()
+  const { time, producer, broker, logs } = await fixture()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   const leaderless = {
     ...answer,
@@ -343,7 +343,7 @@ test('a leader that is not there yet is waited for', async () => {
 
 test('batches carry what was sent together, whatever the compression', async () => {
   for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    const { time, producer, broker, logs } = await world({ compression })
+    const { time, producer, broker, logs } = await fixture({ compression })
     await settled(time, producer.sendBatch('t', values(50)))
     assert.deepEqual(logs[0]!.values, texts(50), compression)
     const request = broker.asked.find(({ name }) => name === 'Produce')!.value as ProduceRequest
@@ -352,7 +352,7 @@ test('batches carry what was sent together, whatever the compression', async () 
 })
 
 test('discarding fails what has no outcome and leaves no timer', async () => {
-  const { time, producer, client, script } = await world()
+  const { time, producer, client, script } = await fixture()
   script.intercept = () => null
   const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
   await time.settle()
@@ -365,7 +365,7 @@ test('discarding fails what has no outcome and leaves no timer', async () => {
 })
 
 test('closing delivers what was sent, without lingering, and takes nothing more', async () => {
-  const { time, producer, logs, client } = await world({ lingerMs: 5000 })
+  const { time, producer, logs, client } = await fixture({ lingerMs: 5000 })
   const sends = values(10).map((record) => producer.send('t', record))
   const closing = producer[Symbol.asyncDispose]()
   await assert.rejects(producer.send('t', { value: 'late' }), DisposedError)
@@ -381,7 +381,7 @@ test('closing gives up after its time: 10 seconds, or what the program says', as
     [{}, 10_000],
     [{ timeoutMs: 300 }, 300],
   ] as const) {
-    const { time, producer, script } = await world()
+    const { time, producer, script } = await fixture()
     script.intercept = () => null
     const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
     const closing = producer.close(options)
@@ -392,7 +392,7 @@ test('closing gives up after its time: 10 seconds, or what the program says', as
 })
 
 test('a producer whose client is closed does not wait', async () => {
-  const { time, producer, client, script } = await world()
+  const { time, producer, client, script } = await fixture()
   script.intercept = () => null
   const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
   const closing = producer.close()
@@ -402,7 +402,7 @@ test('a producer whose client is closed does not wait', async () => {
 })
 
 test('the function of a program chooses partitions, and leaves out what it does not want to decide', async () => {
-  const { time, producer, logs } = await world({
+  const { time, producer, logs } = await fixture({
     partitions: 3,
     partitioner: ({ key }, { name, partitionCount }) => {
       assert.deepEqual([name, partitionCount], ['t', 3])
@@ -420,7 +420,7 @@ test('the function of a program chooses partitions, and leaves out what it does 
 })
 
 test('records go where kafkajs 1 has sent their keys', async () => {
-  const { time, producer } = await world({ partitions: 97, partitioner: 'kafkajs-legacy' })
+  const { time, producer } = await fixture({ partitions: 97, partitioner: 'kafkajs-legacy' })
   // As kafkajs 2.2.4 computes them with Partitioners.LegacyPartitioner.
   const placed = { '': 38, a: 19, ab: 60, abc: 67, abcd: 26, 'customer 7': 77, Grüße: 32, '0123456789abcdef0': 15 }
   for (const [key, partition] of Object.entries(placed)) {
@@ -429,7 +429,7 @@ test('records go where kafkajs 1 has sent their keys', async () => {
 })
 
 test('flush and close wait for records that are still being made, in a bounded number', async () => {
-  const { time, producer, logs } = await world({ waitingSendsMax: 2 })
+  const { time, producer, logs } = await fixture({ waitingSendsMax: 2 })
   const coming = [deferred<ProducerRecord>(), deferred<ProducerRecord>(), deferred<ProducerRecord>()]
   const sends = coming.map(({ promise }) => producer.sendSoon('t', promise))
   const closed = producer.close()

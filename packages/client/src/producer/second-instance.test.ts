@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { ProducerFencedError } from '../errors.ts'
-import { transactionWorld } from '../testing/transaction-fixture.ts'
+import { transactionFixture } from '../testing/transaction-fixture.ts'
 import type { Producer } from './producer.ts'
 
 const SEEDS = 5
@@ -18,10 +18,10 @@ const MARKERS_MS = 1
 const PAUSE_MS_MAX = 3
 const WORK_MS_MAX = 12
 
-type World = Awaited<ReturnType<typeof transactionWorld>>
+type Fixture = Awaited<ReturnType<typeof transactionFixture>>
 
 /** Ends when the producer is fenced, or the client closed. */
-function work({ time, client }: World, producer: Producer, random: Random): { committed: number; isFenced: boolean } {
+function work({ time, client }: Fixture, producer: Producer, random: Random): { committed: number; isFenced: boolean } {
   const state = { committed: 0, isFenced: false }
   const run = async (): Promise<void> => {
     while (!state.isFenced && !client.connections.isDisposed) {
@@ -44,7 +44,7 @@ function work({ time, client }: World, producer: Producer, random: Random): { co
 test('the second of two instances fences the first one, however busy that is', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(seed)
-    const it = await transactionWorld(2)
+    const it = await transactionFixture(2)
     let busyUntilMs = 0
     it.script.before = (api) => {
       const isBusy = api === 'InitProducerId' && it.time.monotonicMs() < busyUntilMs

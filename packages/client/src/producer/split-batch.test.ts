@@ -10,7 +10,7 @@ import type { ProducerOptions } from './producer-options.ts'
 const BYTES_MAX = 1000
 
 /** A topic whose batches may have BYTES_MAX at most. */
-async function world(options: ProducerOptions = {}) {
+async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const log = new FakeLog()
   const script = { lostAnswers: 0, refusals: 0 }
@@ -31,7 +31,7 @@ const values = (count: number) => Array.from({ length: count }, (_, index) => `$
 
 for (const acks of ['all', 1] as const) {
   test(`a batch that its topic does not take is sent in smaller ones, in order and once (acks ${acks})`, async () => {
-    const { time, producer, log } = await world({ acks, batchBytesMax: 5000 })
+    const { time, producer, log } = await fixture({ acks, batchBytesMax: 5000 })
     const sends = values(300).map(async (value) => await producer.send('t', { value }))
     const flushing = producer.flush()
     const stored = await settled(time, Promise.all(sends), 60_000)
@@ -46,7 +46,7 @@ for (const acks of ['all', 1] as const) {
 }
 
 test('no record is stored twice if the responses to the smaller batches are lost', async () => {
-  const { time, producer, log, script } = await world({ batchBytesMax: 5000 })
+  const { time, producer, log, script } = await fixture({ batchBytesMax: 5000 })
   script.lostAnswers = 20
   await settled(
     time,
@@ -60,7 +60,7 @@ test('no record is stored twice if the responses to the smaller batches are lost
 })
 
 test('after a refusal, new batches are not larger than the topic accepts', async () => {
-  const { time, producer, script } = await world({ batchBytesMax: 5000 })
+  const { time, producer, script } = await fixture({ batchBytesMax: 5000 })
   const records = values(300).map((value) => ({ value }))
   await settled(time, producer.sendBatch('t', records), 60_000)
   const before = script.refusals
@@ -70,7 +70,7 @@ test('after a refusal, new batches are not larger than the topic accepts', async
 })
 
 test('a record that is too large by itself fails alone', async () => {
-  const { time, producer, log } = await world()
+  const { time, producer, log } = await fixture()
   const sends = ['a', 'b'.repeat(2000), 'c', 'd'].map((value) => producer.send('t', { value }))
   const outcomes = await settled(time, Promise.allSettled(sends), 5000)
   assert.deepEqual(

@@ -5,7 +5,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { DeliveryTimeoutError, DisposedError, ProducerFencedError } from '../errors.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { transactionWorld } from '../testing/transaction-fixture.ts'
+import { transactionFixture } from '../testing/transaction-fixture.ts'
 import { Producer } from './producer.ts'
 import type { Transaction } from './transaction.ts'
 
@@ -18,7 +18,7 @@ const sendThree = async (tx: Transaction): Promise<void> => {
 }
 
 test('version 2: the first write adds a partition, and each end brings the next epoch', async () => {
-  const { time, producer, id, asked } = await transactionWorld(2)
+  const { time, producer, id, asked } = await transactionFixture(2)
   await settled(time, producer.transaction(sendThree), 100)
   assert.deepEqual(id.committed, ['a', 'b', 'c'])
   assert.deepEqual(asked(), ['InitProducerId 5', 'Produce 13', 'Produce 13', 'EndTxn 5'])
@@ -28,7 +28,7 @@ test('version 2: the first write adds a partition, and each end brings the next 
 })
 
 test('version 1: partitions are added before the first write, and the epoch stays', async () => {
-  const { time, producer, id, asked } = await transactionWorld(1)
+  const { time, producer, id, asked } = await transactionFixture(1)
   await settled(time, producer.transaction(sendThree), 100)
   assert.deepEqual(id.committed, ['a', 'b', 'c'])
   const first = ['AddPartitionsToTxn 3', 'Produce 11', 'AddPartitionsToTxn 3', 'Produce 11', 'Produce 11', 'EndTxn 4']
@@ -39,7 +39,7 @@ test('version 1: partitions are added before the first write, and the epoch stay
 })
 
 test('a cluster that goes to version 2 sees a new epoch first', async () => {
-  const { time, producer, id, asked, broker } = await transactionWorld(1)
+  const { time, producer, id, asked, broker } = await transactionFixture(1)
   await settled(time, producer.transaction(sendThree), 100)
   broker.features.set('transaction.version', 2)
   broker.hangUp()
@@ -51,7 +51,7 @@ test('a cluster that goes to version 2 sees a new epoch first', async () => {
 })
 
 test('a new producer aborts what the one before left open, also if it has nothing to write yet', async () => {
-  const { time, producer, newProducer, id } = await transactionWorld(2)
+  const { time, producer, newProducer, id } = await transactionFixture(2)
   const left = producer.transaction(async (tx) => {
     await tx.send('t', { partition: 0, value: 'a' })
     await deferred<void>().promise
@@ -66,7 +66,7 @@ test('a new producer aborts what the one before left open, also if it has nothin
 
 for (const version of [1, 2] as const) {
   test(`version ${version}: what the function sends and does not await is committed with it, and its result returned`, async () => {
-    const { time, producer, id } = await transactionWorld(version, { lingerMs: 1000 })
+    const { time, producer, id } = await transactionFixture(version, { lingerMs: 1000 })
     const result = await settled(
       time,
       producer.transaction((tx) => {
@@ -80,7 +80,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a function that throws aborts, gets its own error, and the next transaction commits`, async () => {
-    const { time, producer, id } = await transactionWorld(version)
+    const { time, producer, id } = await transactionFixture(version)
     const own = new Error('no')
     const failing = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'a' })
@@ -94,7 +94,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a record that is refused aborts the transaction, also where the function goes on`, async () => {
-    const { time, producer, id, script } = await transactionWorld(version)
+    const { time, producer, id, script } = await transactionFixture(version)
     let count = 0
     script.before = (api) => (api === 'Produce' && ++count === 2 ? 'TOPIC_AUTHORIZATION_FAILED' : null)
     const failing = producer.transaction(async (tx) => {
@@ -107,7 +107,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a lost sequence aborts the transaction and is no obstacle for the next one`, async () => {
-    const { time, producer, id, script } = await transactionWorld(version)
+    const { time, producer, id, script } = await transactionFixture(version)
     let count = 0
     script.before = (api) => (api === 'Produce' && ++count === 2 ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null)
     await assert.rejects(settled(time, producer.transaction(sendThree), 1000), {
@@ -126,7 +126,7 @@ for (const version of [1, 2] as const) {
       'TxnOffsetCommit',
       'EndTxn',
     ]) {
-      const { time, producer, id, script } = await transactionWorld(version)
+      const { time, producer, id, script } = await transactionFixture(version)
       let isLost = false
       script.after = (api) => {
         if (api !== lost || isLost) return null
@@ -146,7 +146,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: the older of two producers is fenced at its next call, and stays so`, async () => {
-    const { time, producer, newProducer, id } = await transactionWorld(version)
+    const { time, producer, newProducer, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     const newer = newProducer()
     await settled(time, newer.transaction(sendThree), 1000)
@@ -157,7 +157,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a producer that is fenced in the middle commits nothing, and is told at the end`, async () => {
-    const { time, producer, newProducer, id } = await transactionWorld(version)
+    const { time, producer, newProducer, id } = await transactionFixture(version)
     const old = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'old' })
       await newProducer().transaction(sendThree)
@@ -167,7 +167,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: an answer that the coordinator is busy is overcome within 100 ms`, async () => {
-    const { time, producer, script, id } = await transactionWorld(version)
+    const { time, producer, script, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     let count = 0
     const busy = version === 1 ? 'AddPartitionsToTxn' : 'Produce'
@@ -177,7 +177,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a new producer asks at a steady pace until the one before has ended`, async () => {
-    const { time, script, newProducer, broker } = await transactionWorld(version)
+    const { time, script, newProducer, broker } = await transactionFixture(version)
     await time.run(1000)
     script.before = (api) => (api === 'InitProducerId' ? 'CONCURRENT_TRANSACTIONS' : null)
     newProducer()
@@ -189,7 +189,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a transaction that nothing was sent in asks nothing of the coordinator`, async () => {
-    const { time, producer, asked } = await transactionWorld(version)
+    const { time, producer, asked } = await transactionFixture(version)
     assert.equal(
       await settled(
         time,
@@ -211,7 +211,7 @@ for (const version of [1, 2] as const) {
 
   test(`version ${version}: a commit whose outcome is not known says so, and the next transaction finds out`, async () => {
     for (const isDone of [false, true]) {
-      const { time, producer, script, id } = await transactionWorld(version, { deliveryTimeoutMs: 3000 })
+      const { time, producer, script, id } = await transactionFixture(version, { deliveryTimeoutMs: 3000 })
       const lose = (api: string) => (api === 'EndTxn' ? 'hang-up' : null)
       if (isDone) script.after = lose
       else script.before = lose
@@ -225,7 +225,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a producer whose new epoch has no answer until the delivery time-out is not fenced`, async () => {
-    const { time, producer, script, id } = await transactionWorld(version, { deliveryTimeoutMs: 300 })
+    const { time, producer, script, id } = await transactionFixture(version, { deliveryTimeoutMs: 300 })
     const failing = producer.transaction(async (transaction) => {
       await sendThree(transaction)
       script.after = (api) => (api === 'InitProducerId' ? 'hang-up' : null)
@@ -238,7 +238,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a producer whose transactional id was forgotten fails once, and goes on`, async () => {
-    const { time, producer, id } = await transactionWorld(version)
+    const { time, producer, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     id.forget()
     await assert.rejects(settled(time, producer.transaction(sendThree), 1000), { error: 'INVALID_PRODUCER_ID_MAPPING' })
@@ -247,7 +247,7 @@ for (const version of [1, 2] as const) {
   })
 
   test(`version ${version}: a producer that is closed in a transaction aborts it at the coordinator`, async () => {
-    const { time, producer, id } = await transactionWorld(version)
+    const { time, producer, id } = await transactionFixture(version)
     const open = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'a' })
       await producer[Symbol.asyncDispose]()
@@ -263,7 +263,7 @@ for (const version of [1, 2] as const) {
 
 test('version 2: a transaction that was aborted for its time fails, and the producer goes on', async () => {
   for (const fencesLateCommits of [false, true]) {
-    const { time, producer, id } = await transactionWorld(2)
+    const { time, producer, id } = await transactionFixture(2)
     id.fencesLateCommits = fencesLateCommits
     const late = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'late' })
@@ -276,7 +276,7 @@ test('version 2: a transaction that was aborted for its time fails, and the prod
 })
 
 test('version 2: a producer goes on with a new producer id where the epochs of the first have run out', async () => {
-  const { time, producer, id } = await transactionWorld(2)
+  const { time, producer, id } = await transactionFixture(2)
   Object.assign(id, { producerId: 1000, epoch: 32_764 })
   for (let count = 0; count < 4; count++) await settled(time, producer.transaction(sendThree), 1000)
   assert.equal(id.committed.length, 12)
@@ -284,7 +284,7 @@ test('version 2: a producer goes on with a new producer id where the epochs of t
 })
 
 test('transactions of one producer take turns, and one inside of another is refused', async () => {
-  const { time, producer, id } = await transactionWorld(2)
+  const { time, producer, id } = await transactionFixture(2)
   const values = ['1', '2', '3']
   const all = values.map(async (value) => await producer.transaction((tx) => tx.send('t', { partition: 0, value })))
   await settled(time, Promise.all(all), 1000)
@@ -294,7 +294,7 @@ test('transactions of one producer take turns, and one inside of another is refu
 })
 
 test('a wrong use of transactions is refused with what to do', async () => {
-  const { time, producer, client } = await transactionWorld(2)
+  const { time, producer, client } = await transactionFixture(2)
   await assert.rejects(producer.send('t', { value: 'x' }), /outside of a transaction/)
   await assert.rejects(producer.sendBatch('t', [{ value: 'x' }]), RangeError)
   await assert.rejects(new Producer(client).transaction(sendThree), /give the producer a transactionalId/)
@@ -312,7 +312,7 @@ test('a wrong use of transactions is refused with what to do', async () => {
 })
 
 test('a broker that refuses the transactional id is quoted', async () => {
-  const { time, producer, script } = await transactionWorld(2)
+  const { time, producer, script } = await transactionFixture(2)
   script.before = () => 'INVALID_TRANSACTION_TIMEOUT'
   const refused = settled(time, producer.transaction(sendThree), 100)
   await assert.rejects(refused, (error) => error instanceof ProtocolError && /max\.timeout\.ms/.test(error.message))

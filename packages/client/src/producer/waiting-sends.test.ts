@@ -10,7 +10,7 @@ import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 
 /** A topic `t` with as many partitions as the test says; each has a log, whether it is known of or not. */
-async function world(options: ProducerOptions = {}) {
+async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const logs = [new FakeLog(), new FakeLog()]
   const state = { partitions: 1, leader: { leaderId: 1, leaderEpoch: 0 }, answering: Promise.resolve() }
@@ -38,7 +38,7 @@ async function world(options: ProducerOptions = {}) {
 }
 
 test('a partition that was added since the topic was asked for takes records, in the order of the calls', async () => {
-  const { time, producer, state, logs } = await world()
+  const { time, producer, state, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   state.partitions = 2
   const sends = ['b', 'c'].map((value) => producer.send('t', { value, partition: 1 }))
@@ -47,7 +47,7 @@ test('a partition that was added since the topic was asked for takes records, in
 })
 
 test('a partition that is not there fails its own record alone, once the cluster has been asked', async () => {
-  const { time, producer, logs } = await world()
+  const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   const records = [{ value: 'b' }, { value: 'x', partition: 1 }, { value: 'c' }]
   const refused = assert.rejects(producer.sendBatch('t', records), /partition 1 of "t": it has 1, numbered from 0/)
@@ -56,7 +56,7 @@ test('a partition that is not there fails its own record alone, once the cluster
 })
 
 test('records that wait for room wait as well for a topic that is not there for a moment', async () => {
-  const { time, client, producer, state, logs } = await world({ bufferBytesMax: 500 })
+  const { time, client, producer, state, logs } = await fixture({ bufferBytesMax: 500 })
   await settled(time, producer.send('t', { value: 'first' }))
   // The next question leaves at once, and is answered right behind the first record.
   await time.run(1000)
@@ -79,7 +79,7 @@ test('records that wait for room wait as well for a topic that is not there for 
 })
 
 test('the first record of a topic waits for a broker that is being restarted, as those of known topics do', async () => {
-  const { time, network, producer, restart, logs } = await world()
+  const { time, network, producer, restart, logs } = await fixture()
   network.crash('broker')
   const sending = producer.send('t', { value: 'a' })
   await time.run(20_000)
@@ -89,13 +89,13 @@ test('the first record of a topic waits for a broker that is being restarted, as
 })
 
 test('the first record of a topic fails where no broker comes back within deliveryTimeoutMs', async () => {
-  const { time, network, producer } = await world({ deliveryTimeoutMs: 3000 })
+  const { time, network, producer } = await fixture({ deliveryTimeoutMs: 3000 })
   network.crash('broker')
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), /Cannot reach any broker/)
 })
 
 test('a record whose topic is not known within deliveryTimeoutMs fails with what is known of the topic', async () => {
-  const { time, producer, state, broker } = await world({ deliveryTimeoutMs: 3000 })
+  const { time, producer, state, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   state.partitions = 0
   const failure = { name: 'DeliveryTimeoutError', message: /"t" in 3000 ms: Topic "t" does not exist: create it/ }
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), failure)
@@ -105,7 +105,7 @@ test('a record whose topic is not known within deliveryTimeoutMs fails with what
 })
 
 test('a record that waits for room fails deliveryTimeoutMs after its call, however much waits before it', async () => {
-  const { time, producer, state } = await world({ bufferBytesMax: 500, deliveryTimeoutMs: 10_000 })
+  const { time, producer, state } = await fixture({ bufferBytesMax: 500, deliveryTimeoutMs: 10_000 })
   await settled(time, producer.send('t', { value: 'first' }))
   state.answering = Promise.withResolvers<void>().promise
   const failedMs: number[] = []
@@ -123,7 +123,7 @@ test('a record that waits for room fails deliveryTimeoutMs after its call, howev
 })
 
 test('records without a key go elsewhere while the leader of a partition refuses them, and come back soon after', async () => {
-  const { time, producer, broker, logs, state } = await world({ deliveryTimeoutMs: 5000 })
+  const { time, producer, broker, logs, state } = await fixture({ deliveryTimeoutMs: 5000 })
   state.partitions = 2
   let isRefusing = true
   broker.on(Produce, ({ topicData }) => {
@@ -149,7 +149,7 @@ test('records without a key go elsewhere while the leader of a partition refuses
 })
 
 test('a cluster that has no leader for an hour is asked for it less and less often, and a new one is soon found', async () => {
-  const { time, client, producer, broker, state, logs } = await world({ deliveryTimeoutMs: 10_000_000 })
+  const { time, client, producer, broker, state, logs } = await fixture({ deliveryTimeoutMs: 10_000_000 })
   await settled(time, producer.send('t', { value: 'a' }))
   state.leader = { leaderId: -1, leaderEpoch: 1 }
   await settled(time, client.metadata.refresh(), 200)
@@ -169,7 +169,7 @@ for (const [state, bufferBytesMax] of [
   ['room in the buffer', 1],
 ] as const) {
   test(`a call that waits for ${state} has read its list and its bytes when it returns`, async () => {
-    const { time, producer, logs } = await world({ bufferBytesMax })
+    const { time, producer, logs } = await fixture({ bufferBytesMax })
     if (bufferBytesMax === 1) await settled(time, producer.send('t', { value: 'first' }))
     const scratch = Buffer.alloc(1)
     const sends = ['a', 'b', 'c'].map((text) => producer.send('t', { value: scratch.fill(text) }))

@@ -15,7 +15,7 @@ import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { Producer } from '../producer/producer.ts'
 import { ChangingLog } from './changing-log.ts'
 import { metadataAnswer } from './fake-broker.ts'
-import { classicWorld, nextWorld } from './group-fixture.ts'
+import { classicFixture, nextFixture } from './group-fixture.ts'
 import { serveTransactions } from './transaction-fixture.ts'
 
 export type Processing = 'transactions' | 'regular commits'
@@ -27,7 +27,7 @@ const STEPS = 40
 /** For everything that must come to an end: longer than any timeout of the program. */
 const PATIENCE_MS = 60_000
 
-type GroupWorld = Awaited<ReturnType<typeof classicWorld>> | Awaited<ReturnType<typeof nextWorld>>
+type GroupFixture = Awaited<ReturnType<typeof classicFixture>> | Awaited<ReturnType<typeof nextFixture>>
 
 /** One life of the program. */
 interface Program {
@@ -41,7 +41,7 @@ export class CopyModel {
   readonly events: string[] = []
   readonly #processing: Processing
   readonly #random: Random
-  readonly #world: GroupWorld
+  readonly #fixture: GroupFixture
   readonly #served: ReturnType<typeof serveTransactions>
   readonly #log = new ChangingLog()
   /** What the program has processed without a transaction, and what other members have. */
@@ -54,24 +54,24 @@ export class CopyModel {
 
   static async open(seed: number, processing: Processing): Promise<CopyModel> {
     const random = seededRandom(`${processing} ${seed}`)
-    const world = random.below(2) === 0 ? await classicWorld() : await nextWorld()
-    const served = serveTransactions(world, random.below(2) === 0 ? 1 : 2)
-    const model = new CopyModel({ processing, random, world, served })
+    const fixture = random.below(2) === 0 ? await classicFixture() : await nextFixture()
+    const served = serveTransactions(fixture, random.below(2) === 0 ? 1 : 2)
+    const model = new CopyModel({ processing, random, fixture, served })
     // Connections learn what a broker speaks when they are opened.
-    world.broker.hangUp()
-    await world.time.run(1000)
+    fixture.broker.hangUp()
+    await fixture.time.run(1000)
     return model
   }
 
   private constructor(parts: {
     processing: Processing
     random: Random
-    world: GroupWorld
+    fixture: GroupFixture
     served: ReturnType<typeof serveTransactions>
   }) {
     this.#processing = parts.processing
     this.#random = parts.random
-    this.#world = parts.world
+    this.#fixture = parts.fixture
     this.#served = parts.served
     this.#serveSource()
     this.#serveOffsets()
@@ -86,7 +86,7 @@ export class CopyModel {
     this.#log.append(5)
     await this.#start()
     for (let step = 0; step < STEPS; step++) {
-      await this.#world.time.run(this.#random.below(500))
+      await this.#fixture.time.run(this.#random.below(500))
       this.#append()
       if (this.#strikes(8)) this.#elect()
       if (this.#strikes(15)) this.#deleteRecords()
@@ -168,7 +168,7 @@ export class CopyModel {
   }
 
   #assign(partitions: readonly number[]): void {
-    const { script } = this.#world
+    const { script } = this.#fixture
     script.assigned = partitions.map((partition) => ({ topic: SOURCE, partition }))
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     this.#memberEpoch++
@@ -186,7 +186,7 @@ export class CopyModel {
   }
 
   async #start(): Promise<void> {
-    const { client, join } = this.#world
+    const { client, join } = this.#fixture
     const deliveryTimeoutMs = this.#random.below(2) === 0 ? 300 : 3000
     const autoCommit = this.#processing === 'transactions' ? false : { everyMs: 1 + this.#random.below(700) }
     this.#program = {
@@ -219,7 +219,7 @@ export class CopyModel {
         else await consumer.forEachBatch((batch) => this.#handle(program, batch.records()), { signal })
       } catch (error) {
         this.#note(`error: ${(error as Error).message}`)
-        await this.#world.time.sleep(50)
+        await this.#fixture.time.sleep(50)
       }
     }
   }
@@ -229,7 +229,7 @@ export class CopyModel {
     const values = rows.map(({ value }) => String(value))
     this.#note(`got ${rows.map(({ offset }, index) => `${offset}:${values[index]}`).join(' ')}`)
     this.#isHandling = true
-    if (this.#random.below(3) === 0) await this.#world.time.sleep(this.#random.below(400))
+    if (this.#random.below(3) === 0) await this.#fixture.time.sleep(this.#random.below(400))
     if (this.#processing === 'transactions') await this.#copy(program, values)
     else {
       this.#mayFail()
@@ -254,7 +254,7 @@ export class CopyModel {
   }
 
   #serveSource(): void {
-    const { broker, time } = this.#world
+    const { broker, time } = this.#fixture
     const log = this.#log
     broker.on(Metadata, () => {
       const answer = metadataAnswer({ names: ['t'], partitions: 2 })
@@ -279,7 +279,7 @@ export class CopyModel {
   }
 
   #serveOffsets(): void {
-    const { broker } = this.#world
+    const { broker } = this.#fixture
     const { id } = this.#served
     broker.on(OffsetFetch, ({ groups }) => {
       const { topicId } = groups[0]!.topics![0]!
@@ -317,11 +317,11 @@ export class CopyModel {
   }
 
   async #until(isDone: () => boolean): Promise<void> {
-    for (let waitedMs = 0; waitedMs < PATIENCE_MS && !isDone(); waitedMs += 100) await this.#world.time.run(100)
+    for (let waitedMs = 0; waitedMs < PATIENCE_MS && !isDone(); waitedMs += 100) await this.#fixture.time.run(100)
   }
 
   #note(event: string): void {
-    this.events.push(`${this.#world.time.monotonicMs()} ${event}`)
+    this.events.push(`${this.#fixture.time.monotonicMs()} ${event}`)
   }
 }
 

@@ -91,7 +91,7 @@ function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, numb
 }
 
 /** A broker that leads t-0 to t-2 and coordinates the group. The test sets the coordinator's answers. */
-export async function world() {
+export async function fixture() {
   const cluster = await fakeCluster({ partitions: PARTITIONS })
   const { broker, time } = cluster
   // A connection learns the supported versions when it opens. The tests set the answers later.
@@ -150,8 +150,8 @@ export async function world() {
   return { ...cluster, client, script, join, events, happened, committed }
 }
 
-export async function classicWorld() {
-  const it = await world()
+export async function classicFixture() {
+  const it = await fixture()
   const { broker, events, script } = it
   broker.on(JoinGroup, ({ memberId, protocols }) => {
     const { owned } = decodeSubscription(protocols[0]!.metadata, 'sticky')
@@ -176,8 +176,8 @@ export async function classicWorld() {
   return { ...it, join }
 }
 
-export async function nextWorld() {
-  const it = await world()
+export async function nextFixture() {
+  const it = await fixture()
   const { broker, events, script } = it
   let epoch = 0
   broker.on(ConsumerGroupHeartbeat, (request) => {

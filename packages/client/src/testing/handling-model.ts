@@ -13,7 +13,7 @@ import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import type { ForEachOptions } from '../consumer/group-consumer-options.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { TOPIC_ID } from './fake-broker.ts'
-import { classicWorld, nextWorld, places } from './group-fixture.ts'
+import { classicFixture, nextFixture, places } from './group-fixture.ts'
 
 const PARTITIONS = [0, 1, 2]
 const BATCH_RECORDS = 3
@@ -39,13 +39,13 @@ interface Stay {
   seeks: number
 }
 
-type World = Awaited<ReturnType<typeof classicWorld>>
+type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
 export class HandlingModel {
   /** What has happened, for the reader of a failure. */
   readonly events: string[] = []
   readonly #random: Random
-  readonly #world: World
+  readonly #fixture: Fixture
   readonly #isClassic: boolean
   /** Handlers run for several keys of a partition at the same time. */
   readonly #isByKey: boolean
@@ -60,25 +60,25 @@ export class HandlingModel {
   static async open(seed: number): Promise<HandlingModel> {
     const random = seededRandom(`handling ${seed}`)
     const isClassic = random.below(2) === 0
-    const world = isClassic ? await classicWorld() : ((await nextWorld()) as unknown as World)
-    return new HandlingModel({ random, isClassic, world, isByKey: seed % 2 === 1 })
+    const fixture = isClassic ? await classicFixture() : ((await nextFixture()) as unknown as Fixture)
+    return new HandlingModel({ random, isClassic, fixture, isByKey: seed % 2 === 1 })
   }
 
-  private constructor(parts: { random: Random; isClassic: boolean; isByKey: boolean; world: World }) {
+  private constructor(parts: { random: Random; isClassic: boolean; isByKey: boolean; fixture: Fixture }) {
     this.#random = parts.random
     this.#isClassic = parts.isClassic
     this.#isByKey = parts.isByKey
-    this.#world = parts.world
+    this.#fixture = parts.fixture
     this.#serveRecords()
     this.#assign(PARTITIONS)
-    this.#world.script.commit = () => this.#onCommit()
+    this.#fixture.script.commit = () => this.#onCommit()
   }
 
   async run(): Promise<void> {
     let consumer = await this.#join()
     let stop = this.#process(consumer)
     for (let step = 0; step < STEPS; step++) {
-      await this.#world.time.run(this.#random.below(600))
+      await this.#fixture.time.run(this.#random.below(600))
       this.#append()
       if (this.#strikes(4)) this.#pauseSome(consumer)
       if (this.#strikes(8)) await this.#seekBack(consumer)
@@ -99,7 +99,7 @@ export class HandlingModel {
     await this.#until(() => this.#missing().length === 0)
     await this.#leave(consumer, stop)
     assert.deepEqual(
-      [...this.#world.committed].sort(),
+      [...this.#fixture.committed].sort(),
       this.#ends.map((end, partition) => [partition, end]).filter(([, end]) => end! > 0),
     )
     this.#check()
@@ -118,7 +118,7 @@ export class HandlingModel {
     const gone = (some: readonly GroupPartition[]): void => {
       for (const { partition } of some) this.#stays.delete(partition)
     }
-    return await this.#world.join({
+    return await this.#fixture.join({
       autoCommit: { everyMs: 1 + this.#random.below(1000) },
       processingTimeoutMs: PROCESSING_TIMEOUT_MS,
       bufferBytesMax: this.#random.below(2) === 0 ? 200 : 1_000_000,
@@ -162,7 +162,7 @@ export class HandlingModel {
           else await consumer.forEachBatch((batch: FetchedBatch) => this.#handle(consumer, batch.records()), options)
         } catch (error) {
           this.#note(`error: ${(error as Error).message}`)
-          await this.#world.time.sleep(50)
+          await this.#fixture.time.sleep(50)
         }
       }
       this.#note('stopped')
@@ -203,7 +203,7 @@ export class HandlingModel {
       !consumer.paused.some((place) => place.partition === partition),
       `${name} came from a paused partition`,
     )
-    const due = stay.next ?? this.#world.committed.get(partition) ?? 0
+    const due = stay.next ?? this.#fixture.committed.get(partition) ?? 0
     this.#expect(first === due, `${name} came in place of ${due}`)
     stay.next = first
     const { seeks } = stay
@@ -216,7 +216,7 @@ export class HandlingModel {
     stay.handlers++
     try {
       const workMs = this.#strikes(60) ? 3 * PROCESSING_TIMEOUT_MS : this.#random.below(this.#isCalm ? 10 : 400)
-      if (this.#random.below(2) === 0) await this.#world.time.sleep(workMs)
+      if (this.#random.below(2) === 0) await this.#fixture.time.sleep(workMs)
       if (this.#strikes(10)) throw new Error(`the handler fails at ${name}`)
     } finally {
       stay.handlers--
@@ -235,7 +235,7 @@ export class HandlingModel {
       !consumer.paused.some((place) => place.partition === partition),
       `${name} came from a paused partition`,
     )
-    stay.next ??= this.#world.committed.get(partition) ?? 0
+    stay.next ??= this.#fixture.committed.get(partition) ?? 0
     this.#expect(offset >= stay.next && !stay.ahead.has(offset), `${name} came again`)
     for (let before = stay.next; before < offset; before++) {
       const isFree = key === null || keyOf(before) !== keyOf(offset) || stay.ahead.has(before)
@@ -261,7 +261,7 @@ export class HandlingModel {
       const [partition, offset] = [bytesOf('partition').readInt32BE(), Number(bytesOf('offset').readBigInt64BE())]
       const stay = this.#stays.get(partition)
       const seeks = stay?.seeks
-      await this.#world.time.sleep(this.#random.below(100))
+      await this.#fixture.time.sleep(this.#random.below(100))
       this.#note(`dead letter ${partition}:${offset}`)
       this.#processed[partition]!.add(offset)
       if (stay === undefined || seeks !== stay.seeks) return
@@ -272,7 +272,7 @@ export class HandlingModel {
 
   /** Nothing that is committed may be unprocessed. */
   #onCommit(): ErrorName {
-    const request = this.#world.broker.asked.findLast(({ name }) => name === 'OffsetCommit')!.value as {
+    const request = this.#fixture.broker.asked.findLast(({ name }) => name === 'OffsetCommit')!.value as {
       topics: { partitions: { partitionIndex: number; committedOffset: number }[] }[]
     }
     for (const { partitionIndex: partition, committedOffset } of request.topics.flatMap(
@@ -312,17 +312,17 @@ export class HandlingModel {
     this.#assign(kept)
     await this.#until(() => !consumer.assignment.some(({ partition }) => gone.includes(partition)))
     for (const partition of gone) {
-      const from = this.#world.committed.get(partition) ?? 0
+      const from = this.#fixture.committed.get(partition) ?? 0
       const to = from + this.#random.below(this.#ends[partition]! - from + 1)
       for (let offset = from; offset < to; offset++) this.#processed[partition]!.add(offset)
-      if (to > from) this.#world.committed.set(partition, to)
+      if (to > from) this.#fixture.committed.set(partition, to)
       this.#note(`another member processes ${partition}:${from} to ${to}`)
     }
     this.#assign(PARTITIONS)
   }
 
   #assign(partitions: readonly number[]): void {
-    const { script } = this.#world
+    const { script } = this.#fixture
     this.#note(`the group assigns ${partitions}`)
     script.assigned = places(...partitions)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
@@ -336,7 +336,7 @@ export class HandlingModel {
 
   #loseSession(): void {
     this.#note('the group removes the member')
-    const { script } = this.#world
+    const { script } = this.#fixture
     if (this.#isClassic) {
       script.heartbeat = 'UNKNOWN_MEMBER_ID'
       return
@@ -353,7 +353,7 @@ export class HandlingModel {
   }
 
   #serveRecords(): void {
-    const { broker, time } = this.#world
+    const { broker, time } = this.#fixture
     const recordsOf = (partition: number, fetchOffset: number): Buffer => {
       const first = Math.floor(fetchOffset / BATCH_RECORDS) * BATCH_RECORDS
       const batches: Buffer[] = []
@@ -394,12 +394,12 @@ export class HandlingModel {
   async #until(isSo: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += 100) {
       assert.ok(waitedMs < PATIENCE_MS, `Still waiting for ${isSo}`)
-      await this.#world.time.run(100)
+      await this.#fixture.time.run(100)
     }
   }
 
   #note(event: string): void {
-    this.events.push(`${this.#world.time.monotonicMs()} ${event}`)
+    this.events.push(`${this.#fixture.time.monotonicMs()} ${event}`)
   }
 }
 

@@ -265,7 +265,7 @@ function serveWrites({ broker, id, told }: Served): void {
   })
 }
 
-export async function transactionWorld(version: 1 | 2, options: ProducerOptions = {}) {
+export async function transactionFixture(version: 1 | 2, options: ProducerOptions = {}) {
   const cluster = await fakeCluster({ partitions: 3 })
   const served = serveTransactions(cluster, version)
   const client = await cluster.open()

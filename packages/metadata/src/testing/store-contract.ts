@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { ChangeSet, Lease, MetadataStore, WatchEvent } from '../store/metadata-store.ts'
 
-export interface StoreHarness {
+export interface StoreFixture {
   /** A new and empty store that remembers this many revisions. */
   open(options?: { historyRevisionsMax?: number }): Promise<MetadataStore>
   /** The same content, opened by another process after the first one crashed. */
@@ -37,17 +37,17 @@ async function take(store: MetadataStore, after: number, count: number): Promise
 /** What does not come by itself in so many looks does not come. */
 const LOOKS_MAX = 1000
 
-async function until(isThere: () => boolean | Promise<boolean>, settle: StoreHarness['settle']): Promise<void> {
+async function until(isThere: () => boolean | Promise<boolean>, settle: StoreFixture['settle']): Promise<void> {
   for (let looks = 0; !(await isThere()); looks++) {
     assert.ok(looks < LOOKS_MAX, 'it does not come')
     await settle?.()
   }
 }
 
-export function storeContract(name: string, harness: StoreHarness): void {
+export function storeContract(name: string, fixture: StoreFixture): void {
   describe(`${name} keeps the contract of a metadata store`, () => {
     it('reads what was committed, by prefix, in order of keys', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const first = await committed(store, put('b/2', 'two'))
       const second = await committed(store, {
         ifRevision: [],
@@ -67,14 +67,14 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('gives each commit the next revision', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       assert.equal(await committed(store, put('b', '1')), first + 1)
       assert.equal((await store.read('')).revision, first + 1)
     })
 
     it('refuses a commit whose compare does not hold, and changes nothing', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const revision = await committed(store, put('a', '1'))
       const stale = {
         ifRevision: [{ key: 'a', revision: revision - 1 }],
@@ -89,7 +89,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('takes revision 0 for absent, also after a removal', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const create = { ...put('a', '1'), ifRevision: [{ key: 'a', revision: 0 }] }
       await committed(store, create)
       await committed(store, { ifRevision: [], puts: [], deletes: ['a', 'never there'] })
@@ -97,7 +97,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('tells a watch every revision, whole and in order, whether before or after it began', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const start = (await store.read('')).revision
       await committed(store, put('a', '1'))
       const events = take(store, start, 3)
@@ -118,7 +118,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('goes on with a watch from any revision that it remembers', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       await committed(store, put('a', '2'))
       const [event] = await take(store, first, 1)
@@ -126,7 +126,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('ends a watch with compacted when history does not reach back', async () => {
-      await using store = await harness.open({ historyRevisionsMax: 2 })
+      await using store = await fixture.open({ historyRevisionsMax: 2 })
       const start = (await store.read('')).revision
       for (const value of ['1', '2', '3']) await committed(store, put('a', value))
       assert.deepEqual(await take(store, start, 9), [{ type: 'compacted' }])
@@ -134,7 +134,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('ends a watch when its signal aborts and when the store is disposed', async () => {
-      const store = await harness.open()
+      const store = await fixture.open()
       const { revision } = await store.read('')
       const stop = new AbortController()
       const aborted = Array.fromAsync(store.watch(revision, { signal: stop.signal }))
@@ -146,7 +146,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('removes the keys of a lease when it is released, as a revision of its own', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
       const revision = await committed(store, { ...put('goes', '1'), lease })
@@ -159,7 +159,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('frees a key from its lease when it is put without one', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, { ...put('a', '1'), lease })
       await committed(store, put('a', '2'))
@@ -168,14 +168,14 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('refuses commits with a lease that has ended', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       await lease.release()
       assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
     })
 
     it('refuses commits that only remove, with a lease that has ended', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('a', '1'))
       await lease.release()
@@ -184,7 +184,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('says of a lease whether it lives, also without waiting for its signal', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       assert.equal(lease.isLive(), true)
       await lease.release()
@@ -192,7 +192,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('gives every lease an epoch above all that it gave before', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       await using first = await store.lease(1000)
       await using second = await store.lease(1000)
       await committed(store, put('a', '1'))
@@ -201,7 +201,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('reads more entries than fit a page, all of one revision', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const keys = Array.from({ length: 1100 }, (_, i) => `many/${String(i).padStart(4, '0')}`)
       for (let i = 0; i < keys.length; i += 100) {
         const puts = keys.slice(i, i + 100).map((key) => ({ key, value: 'x'.repeat(100) }))
@@ -221,7 +221,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('takes 128 operations, and for a bug one more, a key twice, a key of its own, and a megabyte', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const puts = Array.from({ length: 128 }, (_, i) => ({ key: `k${i}`, value: '' }))
       await committed(store, { ifRevision: [], puts, deletes: [] })
       await committed(store, { ifRevision: [], puts: [], deletes: puts.slice(1).map(({ key }) => key) })
@@ -237,7 +237,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('holds a document of nearly a megabyte', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const value = 'x'.repeat(1024 * 1024 - 3)
       const start = await committed(store, put('a', '1'))
       await committed(store, put('big', value))
@@ -247,7 +247,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('lets go of history without a complaint, and of nothing else', async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       const last = await committed(store, put('b', '1'))
       await store.compact(first)
@@ -257,10 +257,10 @@ export function storeContract(name: string, harness: StoreHarness): void {
       assert.equal((await store.read('')).revision, last)
     })
 
-    const { loseNextAnswer, endLease, settle } = harness
+    const { loseNextAnswer, endLease, settle } = fixture
     const lossy = loseNextAnswer === undefined ? { skip: 'its answers cannot be lost' } : {}
     it('calls a commit whose answer is lost unknown, and shows what became of it when read', lossy, async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const before = await committed(store, put('a', '1'))
       await loseNextAnswer?.(store)
       const change = { ...put('a', '2'), ifRevision: [{ key: 'a', revision: before }] }
@@ -271,7 +271,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
 
     const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
     it('aborts a lease that ended elsewhere, and its keys are gone by then', mortal, async () => {
-      await using store = await harness.open()
+      await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, { ...put('goes', '1'), lease })
       await endLease?.(store, lease)
@@ -282,11 +282,11 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('keeps what was committed over a crash, and drops the leases of the dead', async () => {
-      const store = await harness.open()
+      const store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
       const revision = await committed(store, { ...put('goes', '1'), lease })
-      await using reopened = await harness.reopenAfterCrash(store)
+      await using reopened = await fixture.reopenAfterCrash(store)
       const { entries, revision: after } = await reopened.read('')
       assert.deepEqual(
         entries.map(({ key }) => key),
@@ -297,7 +297,7 @@ export function storeContract(name: string, harness: StoreHarness): void {
     })
 
     it('ends its leases when it is disposed, and disposes twice', async () => {
-      const store = await harness.open()
+      const store = await fixture.open()
       const lease = await store.lease(1000)
       await store[Symbol.asyncDispose]()
       await store[Symbol.asyncDispose]()

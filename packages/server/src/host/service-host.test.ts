@@ -7,7 +7,7 @@ import { systemClock, systemTimers } from '@ottla/base/time'
 import { securedNetwork, type TlsIdentity } from '@ottla/base/tls'
 import { Broker } from '@ottla/broker'
 import { LocalCluster } from '@ottla/broker/local-cluster'
-import { httpGet, httpGetOn, memoryBroker } from '@ottla/broker/testing/memory-broker.ts'
+import { httpGet, httpGetOn } from '@ottla/broker/testing/http-get.ts'
 import { BrokerConnection } from '@ottla/client/connection'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { announceConsole } from '../console-address.ts'
@@ -62,7 +62,7 @@ test('the console is where clients connect, and the log names this address alone
 })
 
 test('the old port of the console still answers, and is not missed if another program has it', async () => {
-  await using broker = await memoryBroker()
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const { bootstrap, port } = broker
   const brokers = { bootstrap, port, traffic: async () => trafficOf([broker]) }
   const logger = new MemoryLogger()
@@ -312,7 +312,12 @@ test('the console of several brokers lets users log in, and reaches the brokers 
 
 test('the HTTP endpoint serves the console beside its own pages', async () => {
   await using console = new ServiceHost({ port: 0 }, SERVICES)
-  await using broker = await memoryBroker({ http: { host: '127.0.0.1', port: 0 }, services: console })
+  await using broker = await Broker.start({
+    storage: 'memory',
+    port: 0,
+    http: { host: '127.0.0.1', port: 0 },
+    services: console,
+  })
   assert.equal((await httpGet(broker.httpPort!, '/')).status, 503)
   const { bootstrap, port } = broker
   console.serve({ bootstrap, port, traffic: async () => trafficOf([broker]) })
@@ -332,9 +337,12 @@ test('the HTTP endpoint has TLS if that is wanted, with the certificates of its 
     [own, { ...TLS, 'ssl.client.auth': 'required' }],
     [other, { ...TLS, ...ownSettings }],
   ] as const) {
-    await using broker = await memoryBroker({ http, settings })
+    await using broker = await Broker.start({ storage: 'memory', port: 0, http, settings })
     const network = securedNetwork(new NodeNetwork(), testClientTls(identity))
     assert.equal((await httpGetOn(network, { port: broker.httpPort!, path: '/ready' })).body, 'ready\n')
   }
-  await assert.rejects(memoryBroker({ http }), /Cannot open listener "HTTP" with TLS: a server needs a certificate/)
+  await assert.rejects(
+    Broker.start({ storage: 'memory', port: 0, http }),
+    /Cannot open listener "HTTP" with TLS: a server needs a certificate/,
+  )
 })

@@ -10,17 +10,17 @@ import { FailingObjects, type ObjectFault } from './failing-objects.ts'
 /** Longer than any answer. */
 const TIMEOUT_MS = 1_000
 
-function world(seed: number) {
+function fixture(seed: number) {
   const time = new FakeTime({ isAlone: true })
   const store = new MemoryObjectStore({ clock: time })
   return { time, store, objects: new FailingObjects({ store, time, random: seededRandom(seed) }) }
 }
 
-objectContract('FailingObjects without faults', async () => world(0).objects)
+objectContract('FailingObjects without faults', async () => fixture(0).objects)
 
 /** Puts and deletes one object after the other. Returns what became of each put: the version, or the fault. */
 async function run(seed: number) {
-  const { time, store, objects } = world(seed)
+  const { time, store, objects } = fixture(seed)
   objects.oneFailsIn = 2
   const outcomes: string[] = []
   for (let index = 0; index < 20; index++) {
@@ -43,7 +43,7 @@ async function run(seed: number) {
 
 describe('FailingObjects', () => {
   test('latency delays only its own operation, and a page may be short', async () => {
-    const { time, objects } = world(0)
+    const { time, objects } = fixture(0)
     objects.latencyMs.list = 1000
     objects.pageLength = 1
     for (const key of ['a', 'b']) await objects.put(key, bytesSource(Buffer.from(key)))
@@ -52,7 +52,7 @@ describe('FailingObjects', () => {
   })
 
   test('a quirk fails conditional writes, and no others', async () => {
-    const { objects } = world(0)
+    const { objects } = fixture(0)
     const source = bytesSource(Buffer.from('a'))
     objects.quirk = 'rejects matching If-Match'
     const ifMatch = await objects.put('a', source, { onlyIfAbsent: true })
@@ -96,7 +96,7 @@ describe('FailingObjects', () => {
   })
 
   test('a request goes on when its sender gives up', async () => {
-    const { time, store, objects } = world(0)
+    const { time, store, objects } = fixture(0)
     objects.oneFailsIn = 1_000_000
     const sender = new AbortController()
     const put = assert.rejects(objects.put('a', bytesSource(Buffer.alloc(1)), { signal: sender.signal }), /given up/)

@@ -18,7 +18,7 @@ export const TIERED = {
   'local.retention.bytes': '1',
 }
 
-export async function tieredWorld({
+export async function tieredFixture({
   replicas,
   configs = {},
   settings = {},

@@ -8,7 +8,7 @@ import type { MemoryNetwork } from '@ottla/base/network'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 // Loaded before the run, so that the first link costs no real time in it.
 import '@ottla/broker/testing/internals.ts'
-import { StillWorld } from '@ottla/broker/testing/broker-fixture.ts'
+import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, incrementalAlterConfigs } from '@ottla/client/admin'
@@ -45,7 +45,7 @@ const TIMEOUT_MS = 10_000
 export class Mirror implements Workload {
   readonly #options: MirrorOptions
   readonly #random: Random
-  readonly #source: StillWorld
+  readonly #source: BrokerFixture
   readonly #there: Client
   readonly #calm = new AbortController()
   readonly #stop = new AbortController()
@@ -58,7 +58,7 @@ export class Mirror implements Workload {
   static async start(options: MirrorOptions): Promise<Mirror> {
     const { time, network, seed } = options
     const settings = { 'advertised.listeners': `PLAINTEXT://${SOURCE}:9092` }
-    const source = await StillWorld.start({ time, network, host: SOURCE, settings })
+    const source = await BrokerFixture.start({ time, network, host: SOURCE, settings })
     const ports = {
       network: network.join('writer'),
       clock: time,
@@ -70,7 +70,7 @@ export class Mirror implements Workload {
     return new Mirror(options, source, there)
   }
 
-  private constructor(options: MirrorOptions, source: StillWorld, there: Client) {
+  private constructor(options: MirrorOptions, source: BrokerFixture, there: Client) {
     this.#options = options
     this.#source = source
     this.#there = there

@@ -12,7 +12,7 @@ const BYTES_MAX = 1000
 /** The cache leaves so much to the logs in any case. */
 const FREE_BYTES_MIN = 2 ** 28
 
-function world(seed: number | string = 1) {
+function fixture(seed: number | string = 1) {
   const disk = new MemoryDisk({ random: seededRandom(seed), clock: new FakeTime() })
   disk.makeDirectory(DIRECTORY)
   const logger = new MemoryLogger()
@@ -29,7 +29,7 @@ function world(seed: number | string = 1) {
 test('a chunk is read as it was written, or not at all, and the newest ones are there', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
-    const { open, bytes } = world(seed)
+    const { open, bytes } = fixture(seed)
     using cache = open()
     const written: { key: string; content: Buffer }[] = []
     for (let number = 0; number < 200; number++) {
@@ -48,7 +48,7 @@ test('a chunk is read as it was written, or not at all, and the newest ones are 
 })
 
 test('what an earlier process has left is removed, and too large chunks are not kept', async () => {
-  const { open, sizes } = world()
+  const { open, sizes } = fixture()
   using first = open()
   first.keep('a', Buffer.alloc(100))
   first.keep('b', Buffer.alloc(BYTES_MAX + 1))
@@ -59,7 +59,7 @@ test('what an earlier process has left is removed, and too large chunks are not 
 })
 
 test('the cache leaves half of the free space to the logs, and is gone after the end', async () => {
-  const { open, disk, sizes, bytes } = world()
+  const { open, disk, sizes, bytes } = fixture()
   disk.capacityBytes = FREE_BYTES_MIN + 1000
   using cache = open()
   for (let number = 0; number < 100; number++) cache.keep(`${number}`, Buffer.alloc(20))
@@ -70,7 +70,7 @@ test('the cache leaves half of the free space to the logs, and is gone after the
 })
 
 test('when other files need the space, the oldest chunks go, also if nobody reads or writes', async () => {
-  const { open, disk, bytes, logger } = world()
+  const { open, disk, bytes, logger } = fixture()
   using cache = open()
   for (let number = 0; number < 20; number++) cache.keep(`${number}`, Buffer.alloc(50))
   assert.equal(bytes(), 1000)
@@ -88,7 +88,7 @@ test('when other files need the space, the oldest chunks go, also if nobody read
 })
 
 test('what is being read when its file goes is read to its end', async () => {
-  const { open, disk } = world()
+  const { open, disk } = fixture()
   using cache = open()
   cache.keep('a', Buffer.alloc(100, 'a'))
   const into = Buffer.alloc(100)
@@ -99,7 +99,7 @@ test('what is being read when its file goes is read to its end', async () => {
 })
 
 test('a broker starts without the cache if its directory cannot be read', () => {
-  const { open, disk, logger } = world()
+  const { open, disk, logger } = fixture()
   disk.failNext({ operation: 'list', code: 'EIO' })
   using cache = open()
   cache.keep('a', Buffer.alloc(100))
@@ -107,7 +107,7 @@ test('a broker starts without the cache if its directory cannot be read', () => 
 })
 
 test('a disk that fails is told once, and nothing is read from it any more', async () => {
-  const { open, disk, logger } = world()
+  const { open, disk, logger } = fixture()
   using cache = open()
   cache.keep('a', Buffer.alloc(100))
   disk.failNext({ operation: 'write', code: 'EIO' })

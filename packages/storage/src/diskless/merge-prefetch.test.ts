@@ -11,7 +11,7 @@ import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 const GET_MS = 50
 
 /** Each batch has an object of its own. Its producer has set the flag of references, which must not confuse a merge. */
-function world(count: number, valueBytes = 10) {
+function fixture(count: number, valueBytes = 10) {
   const time = new FakeTime()
   const content = testBatch({ count: 1, valueBytes })
   content.writeUInt16BE(batchAttributes(content, 0) | 0x100, 21)
@@ -49,7 +49,7 @@ function world(count: number, valueBytes = 10) {
 }
 
 test('a merge reads a limited number of small objects, in parallel and before its upload', async () => {
-  const w = world(1500)
+  const w = fixture(1500)
   const prefetched = await w.run()
   assert.deepEqual([prefetched.batches.length, w.store.reads, w.time.monotonicMs()], [1024, 1024, 64 * GET_MS])
   assert.ok((await w.upload(prefetched)).equals(w.expected(1024)))
@@ -57,18 +57,18 @@ test('a merge reads a limited number of small objects, in parallel and before it
 })
 
 test('what the broker has cached does not count towards the limit', async () => {
-  const w = world(1500)
+  const w = fixture(1500)
   assert.deepEqual([(await w.run(0, true)).batches.length, w.store.reads], [1500, 0])
 })
 
 test('a merge holds at most 16 MiB in memory', async () => {
-  const { batches, loaded } = await world(400, 60_000).run()
+  const { batches, loaded } = await fixture(400, 60_000).run()
   const bytes = [...loaded.values()].reduce((sum, { length }) => sum + length, 0)
   assert.ok(batches.length === loaded.size && bytes <= 2 ** 24 && bytes > 2 ** 24 - 61_000)
 })
 
 test('large batches stream into the upload in parallel', async () => {
-  const w = world(32, 70_000)
+  const w = fixture(32, 70_000)
   const prefetched = await w.run()
   assert.equal(w.store.reads, 0)
   assert.ok((await w.upload(prefetched)).equals(w.expected(32)))
@@ -76,7 +76,7 @@ test('large batches stream into the upload in parallel', async () => {
 })
 
 test('a merge keeps what precedes a failed read, and the next one reports the failure', async () => {
-  const w = world(100)
+  const w = fixture(100)
   w.store.absent = 37
   assert.ok((await w.upload(await w.run())).equals(w.expected(37)))
   await assert.rejects(w.run(37), ({ cause }: Error) => hasFailed(cause, 'absent'))

@@ -11,7 +11,7 @@ import { ObjectWriter, type ObjectWriterOptions } from './object-writer.ts'
 const INTERVAL_MS = 250
 
 /** A store whose uploads end when the test says so. */
-function world(options: Partial<ObjectWriterOptions> = {}) {
+function fixture(options: Partial<ObjectWriterOptions> = {}) {
   const time = new FakeTime({ isAlone: true })
   const store = new MemoryObjectStore({ clock: time })
   const uploads: Deferred<void>[] = []
@@ -58,7 +58,7 @@ function world(options: Partial<ObjectWriterOptions> = {}) {
 
 describe('ObjectWriter', () => {
   test('the batches of an interval go into one object, those of a partition beside each other', async () => {
-    const { time, store, uploads, writer, answers, add, read } = world()
+    const { time, store, uploads, writer, answers, add, read } = fixture()
     for (const [text, partition] of [
       ['a1', 0],
       ['b1', 1],
@@ -86,7 +86,7 @@ describe('ObjectWriter', () => {
   })
 
   test('a full object does not wait for the interval', async () => {
-    const { time, uploads, add } = world()
+    const { time, uploads, add } = fixture()
     add('a'.repeat(999))
     await time.settle()
     assert.equal(uploads.length, 0)
@@ -97,7 +97,7 @@ describe('ObjectWriter', () => {
   })
 
   test('a partition gets its answers in order, also when a later object is stored first; others need not wait', async () => {
-    const { time, uploads, writer, answers, add } = world()
+    const { time, uploads, writer, answers, add } = fixture()
     add('a1', 0)
     await time.run(INTERVAL_MS)
     add('a2', 0)
@@ -114,7 +114,7 @@ describe('ObjectWriter', () => {
   })
 
   test('a failed upload fails its own batches, in order', async () => {
-    const { time, uploads, writer, answers, places, add, read } = world()
+    const { time, uploads, writer, answers, places, add, read } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
     add('a2')
@@ -131,7 +131,7 @@ describe('ObjectWriter', () => {
   })
 
   test('while the store is slow, there are larger objects instead of more', async () => {
-    const { time, store, uploads, answers, add } = world({ uploadsMax: 1 })
+    const { time, store, uploads, answers, add } = fixture({ uploadsMax: 1 })
     add('first')
     await time.run(INTERVAL_MS)
     for (let index = 1; index < 20; index++) {
@@ -148,7 +148,7 @@ describe('ObjectWriter', () => {
   })
 
   test('an upload that hangs holds up its partition until it is sent again', async () => {
-    const { time, uploads, answers, add } = world()
+    const { time, uploads, answers, add } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
     add('a2')
@@ -162,7 +162,7 @@ describe('ObjectWriter', () => {
   })
 
   test('what is not answered is bounded, but a single batch has room whatever its size', async () => {
-    const { time, uploads, writer, add } = world({ bytesMax: 100 })
+    const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     assert.equal(add('a'.repeat(300)), true)
     assert.equal(add('b'), false)
     await time.run(INTERVAL_MS)
@@ -173,7 +173,7 @@ describe('ObjectWriter', () => {
   })
 
   test('producers pause while much waits, and go on when it is stored', async () => {
-    const { time, uploads, writer, add } = world({ bytesMax: 100 })
+    const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     add('a'.repeat(99))
     assert.equal(writer.whenRoom, null)
     add('b')
@@ -189,7 +189,7 @@ describe('ObjectWriter', () => {
   })
 
   test('the end stores what was collected, and waits for all answers', async () => {
-    const { time, uploads, writer, answers, add } = world({ uploadsMax: 1 })
+    const { time, uploads, writer, answers, add } = fixture({ uploadsMax: 1 })
     add('a1')
     await time.run(INTERVAL_MS)
     add('a2')
@@ -204,13 +204,13 @@ describe('ObjectWriter', () => {
     }
     await time.until(end)
     assert.deepEqual(answers, ['a1', 'a2'])
-    await world().writer[Symbol.asyncDispose]()
+    await fixture().writer[Symbol.asyncDispose]()
   })
 
   test('whatever the store does, each batch has one answer, in order, and stands where that says', async () => {
     await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
       const random = seededRandom(seed)
-      const w = world({ uploadsMax: 1 + random.below(4), bytesMax: 3_000 })
+      const w = fixture({ uploadsMax: 1 + random.below(4), bytesMax: 3_000 })
       const added: string[][] = [[], [], []]
       for (let index = 0; index < 200; index++) {
         const partition = random.below(3)

@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { RepeatedRequests } from './hedged-requests.ts'
 
 /** Requests end when the test says so. */
-function world() {
+function fixture() {
   const time = new FakeTime({ isAlone: true })
   const sent: (Deferred<string> & { signal: AbortSignal })[] = []
   const requests = new RepeatedRequests({ clock: time, timers: time })
@@ -31,7 +31,7 @@ function world() {
 
 describe('RepeatedRequests', () => {
   test('a request that hangs is sent again, and ended when the next one is answered', async () => {
-    const { time, sent, run, outcomes } = world()
+    const { time, sent, run, outcomes } = fixture()
     run()
     await time.run(900)
     assert.equal(sent.length, 1)
@@ -45,7 +45,7 @@ describe('RepeatedRequests', () => {
   })
 
   test('a request succeeds soon after an outage that has swallowed several hedged requests', async () => {
-    const { time, sent, run, outcomes } = world()
+    const { time, sent, run, outcomes } = fixture()
     run()
     await time.run(6_000)
     const swallowed = sent.length
@@ -57,7 +57,7 @@ describe('RepeatedRequests', () => {
   })
 
   test('while the store is unavailable, five requests are sent at most, and the second failure is final', async () => {
-    const { time, sent, run, fail, outcomes } = world()
+    const { time, sent, run, fail, outcomes } = fixture()
     run()
     await time.run(60_000)
     assert.equal(sent.length, 5)
@@ -69,7 +69,7 @@ describe('RepeatedRequests', () => {
   })
 
   test('an error that tells something about the object is an answer', async () => {
-    const { time, run, fail, outcomes } = world()
+    const { time, run, fail, outcomes } = fixture()
     run()
     await time.run(1_500)
     await fail(1, 'absent')
@@ -78,7 +78,7 @@ describe('RepeatedRequests', () => {
   })
 
   test('an error of the only request is told at once', async () => {
-    const { time, run, fail, outcomes } = world()
+    const { time, run, fail, outcomes } = fixture()
     run()
     await fail(0, 'unavailable')
     assert.deepEqual(outcomes, ['unavailable 0'])
@@ -86,7 +86,7 @@ describe('RepeatedRequests', () => {
   })
 
   test('where all requests take long, they have more time', async () => {
-    const { time, sent, run } = world()
+    const { time, sent, run } = fixture()
     for (let count = 0; count < 5; count++) {
       run()
       await time.run(900)

@@ -18,7 +18,7 @@ function segmentAt(startOffset: number, length: number, leaderEpoch = 1): Remote
   return { name, ...range, epochs, maxTimestamp: 7, retentionTimeMs: 8, sizes: SIZES }
 }
 
-function world(chapterSegments: number) {
+function fixture(chapterSegments: number) {
   const store = new MemoryObjectStore()
   const random = seededRandom('chapters')
   const options = { store, keyOf: (name: string) => name, random, timers: systemTimers }
@@ -29,7 +29,7 @@ function world(chapterSegments: number) {
 
 test('whatever is copied, deleted and cut off, the manifest is read as it was written', async () => {
   for (let round = 0; round < 60; round++) {
-    const { objects, random } = world(1 + (round % 4))
+    const { objects, random } = fixture(1 + (round % 4))
     let segments: readonly RemoteSegment[] = []
     let chapters: readonly Chapter[] = []
     let version: string | null = null
@@ -60,7 +60,7 @@ test('whatever is copied, deleted and cut off, the manifest is read as it was wr
 })
 
 test('what each copy writes is a small part of the whole list', async () => {
-  const { objects, store } = world(10)
+  const { objects, store } = fixture(10)
   let stored = await objects.write(
     { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments: [] },
     { onlyIfAbsent: true },
@@ -77,7 +77,7 @@ test('what each copy writes is a small part of the whole list', async () => {
 })
 
 test('a long manifest of an earlier version gets its chapters with the next writes', async () => {
-  const { objects, store, names } = world(10)
+  const { objects, store, names } = fixture(10)
   const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
   const content = await formatManifest(
     { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
@@ -95,14 +95,14 @@ test('a long manifest of an earlier version gets its chapters with the next writ
 })
 
 test('no chapters are written while brokers may not know them', async () => {
-  const { objects, names } = world(Infinity)
+  const { objects, names } = fixture(Infinity)
   const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
   await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
   assert.deepEqual(await names(), [])
 })
 
 test('a reader whose chapters are deleted meanwhile reads again, and a chapter that is lost is told', async () => {
-  const { objects, store, names } = world(2)
+  const { objects, store, names } = fixture(2)
   const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
   const first = await objects.write(
     { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },

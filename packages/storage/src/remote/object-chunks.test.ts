@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 
 /** A store whose answers the test holds. */
-function world({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
+function fixture({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
   const asked: { readonly position: number; readonly answer: Deferred<ObjectPart> }[] = []
   const contents: Buffer[] = []
   const get = (_: string, { position }: ObjectRange): Promise<ObjectPart> => {
@@ -38,7 +38,7 @@ function world({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
 }
 
 test('readers of one chunk share its request, and later ones find it in memory', async () => {
-  const { read, answer, positions } = world()
+  const { read, answer, positions } = fixture()
   const reads = [read(5), read(9)]
   await answer(0)
   assert.deepEqual(await Promise.all(reads), [[1], [1]])
@@ -47,7 +47,7 @@ test('readers of one chunk share its request, and later ones find it in memory',
 })
 
 test('a read over the end of a chunk has the bytes of both', async () => {
-  const { read, answer } = world()
+  const { read, answer } = fixture()
   const reading = read(CHUNK_BYTES - 5)
   await answer(0)
   await answer(1)
@@ -55,7 +55,7 @@ test('a read over the end of a chunk has the bytes of both', async () => {
 })
 
 test('who reads in order finds the next chunks on their way', async () => {
-  const { read, answer, positions, time } = world()
+  const { read, answer, positions, time } = fixture()
   const first = read(0)
   await answer(0)
   await first
@@ -67,7 +67,7 @@ test('who reads in order finds the next chunks on their way', async () => {
 })
 
 test('few requests run at a time, few wait, and the rest is refused', async () => {
-  const { read, answer, positions } = world({ readsMax: 1, waitingMax: 1 })
+  const { read, answer, positions } = fixture({ readsMax: 1, waitingMax: 1 })
   const [first, second] = [read(0), read(10 * CHUNK_BYTES)]
   await assert.rejects(read(15 * CHUNK_BYTES), (error) => {
     return error instanceof ObjectStoreError && error.failure === 'unavailable'
@@ -80,7 +80,7 @@ test('few requests run at a time, few wait, and the rest is refused', async () =
 })
 
 test('a failed request is not remembered', async () => {
-  const { read, answer, asked, time } = world()
+  const { read, answer, asked, time } = fixture()
   const failing = read(0)
   await time.settle()
   asked[0]!.answer.reject(new ObjectStoreError('gone for a moment', 'unavailable'))
@@ -91,7 +91,7 @@ test('a failed request is not remembered', async () => {
 })
 
 test('the chunks that were not used for longest make room', async () => {
-  const { read, answer, positions } = world({ chunksMax: 2 })
+  const { read, answer, positions } = fixture({ chunksMax: 2 })
   for (const [index, chunk] of [0, 5, 10].entries()) {
     const reading = read(chunk * CHUNK_BYTES)
     await answer(index)
@@ -105,7 +105,7 @@ test('the chunks that were not used for longest make room', async () => {
 })
 
 test('the memory of a forgotten chunk is freed, but not before those that wait for it have read it', async () => {
-  const { read, answer, contents, time } = world({ chunksMax: 2 })
+  const { read, answer, contents, time } = fixture({ chunksMax: 2 })
   const reads = [0, 5, 10].map((number) => read(number * CHUNK_BYTES))
   for (const index of [0, 1, 2]) await answer(index)
   assert.deepEqual(await Promise.all(reads), [[1], [6], [11]])

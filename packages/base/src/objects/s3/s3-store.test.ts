@@ -10,12 +10,12 @@ import { S3ObjectStore } from './s3-store.ts'
 
 useKeys()
 
-interface World {
+interface Fixture {
   readonly server: S3Server
   readonly store: S3ObjectStore
 }
 
-async function unprobedWorld(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
+async function unprobedFixture(t: TestContext, options: Partial<S3Place> = {}): Promise<Fixture> {
   const server = await S3Server.start()
   t.after(() => server[Symbol.asyncDispose]())
   const store = await S3ObjectStore.open(placeOf(server, options))
@@ -23,8 +23,8 @@ async function unprobedWorld(t: TestContext, options: Partial<S3Place> = {}): Pr
   return { server, store }
 }
 
-async function world(t: TestContext, options: Partial<S3Place> = {}): Promise<World> {
-  const { server, store } = await unprobedWorld(t, options)
+async function fixture(t: TestContext, options: Partial<S3Place> = {}): Promise<Fixture> {
+  const { server, store } = await unprobedFixture(t, options)
   await store.probe()
   server.requests.length = 0
   return { server, store }
@@ -35,7 +35,7 @@ const servers = new WeakMap<ObjectStore, S3Server>()
 objectContract(
   'S3ObjectStore',
   async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     servers.set(store, server)
     return store
   },
@@ -56,7 +56,7 @@ describe('S3ObjectStore', () => {
   ] as const) {
     for (const condition of ['none', 'onlyIfAbsent', 'ifMatch'] as const) {
       test(`a ${size} object with the condition ${condition} is stored although the answer is lost`, async (t) => {
-        const { server, store } = await world(t)
+        const { server, store } = await fixture(t)
         const before = condition === 'ifMatch' ? await store.put('a', bytesSource(Buffer.from('old'))) : ''
         server.failNext({ request: size === 'small' ? /^PUT.*\/a\?/ : /^POST.*uploadId/, kind: 'lose' })
         const version = await store.put('a', source, {
@@ -72,7 +72,7 @@ describe('S3ObjectStore', () => {
   }
 
   test('nobody can tell whether an object was stored that has changed after a lost answer', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     const replaced = () => server.fill(['cluster-1/a'])
     server.failNext({ request: /^PUT.*\/a\?/, kind: 'lose', afterwards: replaced })
     await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), {
@@ -82,7 +82,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('a store that is busy is asked again', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     server.failNext(slowDown(/^PUT/), { request: /^PUT/, kind: 'refuse' }, slowDown(/^GET.*a\?/), slowDown(/list-type/))
     server.failNext(slowDown(/^POST.*delete/))
     await store.put('a', SMALL)
@@ -93,7 +93,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('a condition that the store refuses for a moment is tried again', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     server.failNext({ ...slowDown(/^PUT.*\/a\?/), status: 409, code: 'ConditionalRequestConflict' })
     await store.put('a', SMALL, { onlyIfAbsent: true })
     assert.equal((await store.get('a', WHOLE)).size, 5)
@@ -105,7 +105,7 @@ describe('S3ObjectStore', () => {
     ['requires encryption', { requiresEncryption: true }, /AccessDenied.*add the option "encryption"/],
   ] as const) {
     test(`a store that ${what} fails the probe, and gets no object until it is repaired`, async (t) => {
-      const { server, store } = await unprobedWorld(t)
+      const { server, store } = await unprobedFixture(t)
       Object.assign(server, quirk)
       await assert.rejects(store.probe(), { failure: 'denied', message })
       await assert.rejects(store.put('a', LARGE), { failure: 'denied', message })
@@ -117,7 +117,7 @@ describe('S3ObjectStore', () => {
   }
 
   test('conditional writes work with unquoted ETags, and with a policy that requires encryption', async (t) => {
-    const { server, store } = await unprobedWorld(t, { encryption: { algorithm: 'AES256', key: null } })
+    const { server, store } = await unprobedFixture(t, { encryption: { algorithm: 'AES256', key: null } })
     Object.assign(server, { matches: 'unquoted', requiresEncryption: true })
     const first = await store.put('a', SMALL, { onlyIfAbsent: true })
     await store.put('a', LARGE, { ifMatch: first })
@@ -126,7 +126,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('an urgent upload does not wait while other uploads hold all buffers', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     const hanging = Array.from({ length: 6 }, () => Promise.withResolvers<void>())
     server.failNext(
       ...hanging.map(({ resolve }): Fault => ({ request: /partNumber/, kind: 'hang', afterwards: resolve })),
@@ -141,7 +141,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('uploads take turns part by part', async (t) => {
-    const { store } = await world(t)
+    const { store } = await fixture(t)
     const order: string[] = []
     const put = (key: string, parts: number) => {
       const read = async (into: Uint8Array): Promise<number> => {
@@ -155,12 +155,12 @@ describe('S3ObjectStore', () => {
   })
 
   test('a directory bucket fails the probe', async (t) => {
-    const { store } = await unprobedWorld(t, { bucket: 'logs--usw2-az1--x-s3' })
+    const { store } = await unprobedFixture(t, { bucket: 'logs--usw2-az1--x-s3' })
     await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })
   })
 
   test('an answer that is cut off goes on where it ended, or begins again with a new version', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     const version = await store.put('a', LARGE)
     server.failNext({ request: /^GET/, kind: 'cut' })
     const part = await store.get('a', { position: 2, bytesMax: 10_000_000 })
@@ -181,7 +181,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('requests that follow each other use one connection', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     await store.put('a', SMALL)
     for (let index = 0; index < 5; index++) await store.get('a', { position: 1, bytesMax: 3 })
     await store.list('')
@@ -190,19 +190,19 @@ describe('S3ObjectStore', () => {
   })
 
   test('a store that does not answer is unavailable', async (t) => {
-    const { server, store } = await unprobedWorld(t, { silenceMsMax: 30 })
+    const { server, store } = await unprobedFixture(t, { silenceMsMax: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
   })
 
   test('a store that refuses connections is unavailable', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     await server[Symbol.asyncDispose]()
     await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
   })
 
   test('what an operator must change is denied, and says why', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     server.failNext(refusal(403, 'AccessDenied'))
     const denied = { failure: 'denied', message: /Cannot list objects in bucket "ottla-test": AccessDenied: .*403/ }
     await assert.rejects(store.list(''), denied)
@@ -219,7 +219,7 @@ describe('S3ObjectStore', () => {
     [507, 'XMinioStorageFull'],
   ] as const) {
     test(`${code} says that the bucket is full`, async (t) => {
-      const { server, store } = await world(t)
+      const { server, store } = await fixture(t)
       server.failNext(refusal(status, code))
       await assert.rejects(store.put('a', SMALL), { failure: 'full', message: new RegExp(code) })
       await store.put('a', SMALL)
@@ -227,7 +227,7 @@ describe('S3ObjectStore', () => {
   }
 
   test('a wrong clock changes nothing', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     server.skewMs = -5 * 3_600_000
     await store.put('a', SMALL)
     await store.put('b', LARGE)
@@ -235,7 +235,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('an upload that fails leaves no parts, also when the store is closed', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     const reached = Promise.withResolvers<void>()
     server.failNext({ ...refusal(400, 'InvalidArgument'), request: /partNumber=3/ })
     await assert.rejects(store.put('a', LARGE), { failure: 'denied' })
@@ -249,7 +249,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('parts that a crash has left are removed when they are old, and only those of this prefix', async (t) => {
-    const { server, store } = await world(t)
+    const { server, store } = await fixture(t)
     const upload = (key: string, at: number) => ({ key, headers: {}, initiated: new Date(at), parts: new Map() })
     server.uploads.set('old', upload('cluster-1/a', 1_000_000))
     server.uploads.set('new', upload('cluster-1/a', 3_000_000))
@@ -262,7 +262,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('objects are encrypted as the setting says', async (t) => {
-    const { server, store } = await world(t, { encryption: { algorithm: 'aws:kms', key: 'key-1' } })
+    const { server, store } = await fixture(t, { encryption: { algorithm: 'aws:kms', key: 'key-1' } })
     await store.put('a', SMALL)
     await store.put('b', LARGE)
     for (const key of ['cluster-1/a', 'cluster-1/b']) {

@@ -13,7 +13,7 @@ import {
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
-import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import type { ControllerClient, Outcome } from './controller-client.ts'
 import { decodeCall, encodeResult } from './forwarded-call.ts'
 import { ForwardingClient, WAITING_MAX } from './forwarding-client.ts'
@@ -27,10 +27,12 @@ type Answer = (method: string, args: readonly unknown[]) => Outcome<unknown> | O
  * Broker 3 asks; broker 2 (at `host-2`) is the controller by the store's word, and answers in turn, the last answer again
  * and again. The real controller of the fixture has lost its document.
  */
-async function world(...answers: Answer[]) {
+async function fixture(...answers: Answer[]) {
   const second = plaintext(2)
   const inside = { ...second.listeners[0]!, name: 'INSIDE', host: 'inside-2' }
-  const one = await oneBroker({ others: [{ ...second, listeners: [...second.listeners, inside] }, plaintext(3)] })
+  const one = await controllerFixture({
+    others: [{ ...second, listeners: [...second.listeners, inside] }, plaintext(3)],
+  })
   const network = new MemoryNetwork({ timers: one.timers })
   const controller = await FakeBroker.start(network.join('host-2'), PORT)
   const asked: string[] = []
@@ -97,13 +99,13 @@ async function world(...answers: Answer[]) {
 const done: Answer = (_, [ids]) => (ids as unknown[]).map(() => null)
 
 test('a call goes to the controller, once, and its outcomes come back in order', async () => {
-  await using w = await world(() => [null, new ProtocolError('UNKNOWN_TOPIC_ID')])
+  await using w = await fixture(() => [null, new ProtocolError('UNKNOWN_TOPIC_ID')])
   assert.deepEqual(await w.outcomeOf(['a', 'b'], 100), [null, 'UNKNOWN_TOPIC_ID'])
   assert.deepEqual([w.asked, w.local], [['deleteTopics'], []])
 })
 
 test('a controller is asked on the listener that it names, whichever this broker uses for others', async () => {
-  await using w = await world(() => [new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')])
+  await using w = await fixture(() => [new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')])
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   inside.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
   await w.setController(2, 'INSIDE')
@@ -111,7 +113,7 @@ test('a controller is asked on the listener that it names, whichever this broker
 })
 
 test('a controller that takes this broker for a client is asked again when this broker knows more', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   const puts = [{ key: PRODUCER_IDS_KEY, value: encodeProducerIds(7) }]
   inside.on(Envelope, async () => {
@@ -128,7 +130,7 @@ test('a controller that takes this broker for a client is asked again when this 
 })
 
 test('where this broker is the controller nothing is sent', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   w.state.isController = true
   assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
@@ -136,7 +138,7 @@ test('where this broker is the controller nothing is sent', async () => {
 
 test('a call that a deposed controller refuses is repeated until a controller takes it', async () => {
   const refused: Answer = () => [new ProtocolError('NOT_CONTROLLER')]
-  await using w = await world(refused, refused, done)
+  await using w = await fixture(refused, refused, done)
   assert.deepEqual(await w.outcomeOf(['a'], 1000), [null])
   assert.equal(w.asked.length, 3)
 })
@@ -150,7 +152,7 @@ test('what a controller that was replaced on its way has left undone is done by 
       return answer(method, args)
     }
   }
-  await using w = await world(
+  await using w = await fixture(
     remembering(() => [null, notController, new ProtocolError('UNKNOWN_TOPIC_ID'), notController]),
     remembering(() => [notController, null]),
     remembering(() => [new ProtocolError('REQUEST_TIMED_OUT')]),
@@ -162,7 +164,7 @@ test('what a controller that was replaced on its way has left undone is done by 
 
 test('a call whose answer is lost has timed out and is never sent twice', async () => {
   for (const answer of ['hang-up', null] as const) {
-    await using w = await world(() => answer, done)
+    await using w = await fixture(() => answer, done)
     assert.deepEqual(await w.outcomeOf(['a', 'b']), ['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'], String(answer))
     assert.equal(w.asked.length, 1)
     assert.deepEqual(await w.outcomeOf(['a'], 100), [null], 'the next call has a connection of its own')
@@ -170,7 +172,7 @@ test('a call whose answer is lost has timed out and is never sent twice', async 
 })
 
 test('a question whose answer is lost is asked again, of the next controller where the first fell silent', async () => {
-  await using w = await world(
+  await using w = await fixture(
     () => 'hang-up',
     () => null,
   )
@@ -185,7 +187,7 @@ test('a question whose answer is lost is asked again, of the next controller whe
 })
 
 test('a call to a silent controller ends when another is elected, and ends no other call', async () => {
-  await using w = await world(() => null)
+  await using w = await fixture(() => null)
   const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
   successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
   const silent = w.client.client.deleteTopics(['a'])
@@ -198,7 +200,7 @@ test('a call to a silent controller ends when another is elected, and ends no ot
 })
 
 test('a controller that cannot be connected to is given up for the one that is elected in its place', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], 1000)
   await w.one.timers.settle()
@@ -209,7 +211,7 @@ test('a controller that cannot be connected to is given up for the one that is e
 })
 
 test('a controller that cannot be reached has been told nothing: the search goes on', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], CALL_TIMEOUT_MS)
   await w.one.timers.settle()
@@ -219,7 +221,7 @@ test('a controller that cannot be reached has been told nothing: the search goes
 })
 
 test('an error of the envelope is the error of every command', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   const controller = await FakeBroker.start(w.network.join('host-1'), PORT)
   controller.on(Envelope, () => ({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), responseData: null }))
   await w.setController(1)
@@ -228,13 +230,13 @@ test('an error of the envelope is the error of every command', async () => {
 })
 
 test('an answer that is known is told though the store is away', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   w.state.readFails = true
   assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
 })
 
 test('caughtUp waits for everything that was committed before, but not for a store that is away', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   const { revision } = w.one.image()
   await w.one.store.commit({ ifRevision: [], puts: [{ key: 'names/a', value: 'id' }], deletes: [] })
   await w.client.caughtUp()
@@ -244,7 +246,7 @@ test('caughtUp waits for everything that was committed before, but not for a sto
 })
 
 test('however many call while there is no controller, this broker can still wait for an image', async () => {
-  await using w = await world(done)
+  await using w = await fixture(done)
   await w.one.controller[Symbol.asyncDispose]()
   await w.one.store.commit({ ifRevision: [], puts: [], deletes: [CONTROLLER_KEY] })
   await w.one.timers.settle()

@@ -24,7 +24,7 @@ import {
   topicKey,
 } from '@ottla/metadata'
 import { loadConfig } from '../../config.ts'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import { planRegisterBroker } from './broker-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 import { planBalanceLeaders, planElectLeaders, uncleanQuestions } from './leader-election-plans.ts'

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { brokerKey, CONTROLLER_KEY, type CommitOutcome, type CommitRequest, encodeBroker } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'
 import { ProtocolError } from '@ottla/protocol'
-import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import type { CreateTopic } from '../commands/controller-client.ts'
 
 const NOW = { validateOnly: false }
@@ -27,7 +27,7 @@ const topic = (name: string): CreateTopic => {
 
 test('while the store refuses to fence a dead broker, whoever asks for something is told in time', async () => {
   const store = new FullStore()
-  await using broker = await oneBroker({ store, others: [plaintext(2)] })
+  await using broker = await controllerFixture({ store, others: [plaintext(2)] })
   await broker.client.createTopics([topic('a')], NOW)
   await broker.timers.run(10_000)
   store.pause = () => broker.timers.sleep(1000)

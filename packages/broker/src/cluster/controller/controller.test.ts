@@ -16,7 +16,7 @@ import {
 } from '@ottla/metadata'
 import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import { equalLogs, type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, equalLogs, plaintext } from '../../testing/controller-fixture.ts'
 import type { AlterConfig, CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
 import { PRODUCER_ID_BLOCK, planProducerIds } from './broker-plans.ts'
 import { Controller } from './controller.ts'
@@ -40,7 +40,7 @@ const assigned = (...replicas: readonly (readonly number[])[]): Partial<CreateTo
 const errorOf = (outcome: unknown): ErrorName | null => (outcome instanceof ProtocolError ? outcome.error : null)
 
 test('a created topic is in the image when its creation is answered', async () => {
-  await using broker = await oneBroker({ others: [plaintext(2), plaintext(3)] })
+  await using broker = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const [created] = await broker.client.createTopics(
     [topic('a', { partitionCount: 3, replicationFactor: 2, configs: [{ name: 'retention.ms', value: '5' }] })],
     NOW,
@@ -91,7 +91,7 @@ const REFUSED: readonly (readonly [ErrorName, CreateTopic])[] = [
   ['POLICY_VIOLATION', topic('a', { partitionCount: 10_001 })],
 ]
 test('what must not be created is refused, one by one', async () => {
-  await using broker = await oneBroker({ others: [plaintext(2)] })
+  await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('there.it.is')], NOW)
   const { revision } = broker.image()
   for (const [error, command] of REFUSED) {
@@ -103,7 +103,7 @@ test('what must not be created is refused, one by one', async () => {
 
 test("defaults are the broker's, manual assignments are taken as they are", async () => {
   const settings = { 'num.partitions': '4', 'default.replication.factor': '1' }
-  await using broker = await oneBroker({ settings, others: [plaintext(2)] })
+  await using broker = await controllerFixture({ settings, others: [plaintext(2)] })
   const commands = [topic('a', { partitionCount: -1, replicationFactor: -1 }), topic('b', assigned([2, 1], [1, 2]))]
   const outcomes = await broker.client.createTopics(commands, NOW)
   assert.deepEqual(
@@ -126,20 +126,20 @@ test("defaults are the broker's, manual assignments are taken as they are", asyn
 })
 
 test('of topics of one request that collide, the first is created', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const outcomes = await broker.client.createTopics([topic('a.b'), topic('a_b')], NOW)
   assert.deepEqual(outcomes.map(errorOf), [null, 'INVALID_TOPIC_EXCEPTION'])
 })
 
 test('validation changes nothing', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const { revision } = broker.image()
   assert.deepEqual((await broker.client.createTopics([topic('a')], CHECK)).map(errorOf), [null])
   assert.equal(broker.image().revision, revision)
 })
 
 test('the largest topic of one request is created, grown and deleted, over several commits', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   await broker.client.createTopics([topic('big', { partitionCount: 10_000 }), topic('small')].slice(0, 1), NOW)
   const { id, partitions } = broker.image().topicsByName.get('big')!
   assert.deepEqual([partitions.length, partitions[9_999]!.index], [10_000, 9_999])
@@ -163,7 +163,7 @@ test('the largest topic of one request is created, grown and deleted, over sever
 })
 
 test('many topics of one request are all there', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const outcomes = await broker.client.createTopics(
     Array.from({ length: 300 }, (_, i) => topic(`t-${i}`)),
     NOW,
@@ -173,7 +173,7 @@ test('many topics of one request are all there', async () => {
 })
 
 test('growth fills the last partitions document, keeps what was there, and is refused like Kafka refuses it', async () => {
-  await using broker = await oneBroker({ others: [plaintext(2)] })
+  await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
   const before = broker.image().topicsByName.get('a')!.partitions
   const grow = async (count: number, assignments: number[][] | null) =>
@@ -192,7 +192,7 @@ test('growth fills the last partitions document, keeps what was there, and is re
 })
 
 test('a deleted topic is gone, its name is free, its id is unknown', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const { id } = broker.image().topicsByName.get('a')!
   assert.deepEqual((await broker.client.deleteTopics([id])).map(errorOf), [null])
@@ -205,7 +205,7 @@ test('producer ids are given once, also over a restart, and behind all that an o
   const content = memoryContent()
   let end = 0
   for (let start = 0; start < 2; start++) {
-    await using broker = await oneBroker({ store: new MemoryStore({ content }) })
+    await using broker = await controllerFixture({ store: new MemoryStore({ content }) })
     for (let i = 0; i < 3; i++) {
       const { revision } = broker.image()
       const block = await broker.client.allocateProducerIds()
@@ -227,11 +227,11 @@ test('producer ids differ from those of a cluster with the same past, and from t
 
 test('a new incarnation has a larger epoch, keeps the cluster id and leads in a new epoch', async () => {
   const content = memoryContent()
-  const first = await oneBroker({ store: new MemoryStore({ content }) })
+  const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a')], NOW)
   const before = first.image()
   await first[Symbol.asyncDispose]()
-  await using second = await oneBroker({ store: new MemoryStore({ content }) })
+  await using second = await controllerFixture({ store: new MemoryStore({ content }) })
   const after = second.image()
   assert.equal(after.clusterId, before.clusterId)
   assert.notEqual(after.clusterId, '')
@@ -241,8 +241,8 @@ test('a new incarnation has a larger epoch, keeps the cluster id and leads in a 
 })
 
 /** A topic of brokers 1 and 2 that is led by 2, who prefers 1. */
-async function ledByTheSecond(settings: { [key: string]: string }): Promise<OneBroker> {
-  const broker = await oneBroker({ others: [plaintext(2)], settings })
+async function ledByTheSecond(settings: { [key: string]: string }): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ others: [plaintext(2)], settings })
   await broker.client.createTopics([topic('a', assigned([1, 2]))], NOW)
   const { id, partitions } = broker.image().topicsByName.get('a')!
   const value = encodePartitions([{ ...partitions[0]!, leader: 2, leaderEpoch: 1 }])
@@ -276,7 +276,7 @@ const alter = (name: string, changes: AlterConfig['changes'], options: Partial<A
 const set = (key: string, value: string) => ({ operation: 'set', key, value }) as const
 
 test('settings of a topic are set, removed, and changed as lists', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const configs = () => Object.fromEntries(broker.image().topicsByName.get('a')!.configs)
   const change = async (...changes: AlterConfig['changes'][number][]) =>
@@ -301,7 +301,7 @@ test('settings of a topic are set, removed, and changed as lists', async () => {
 })
 
 test('a misspelt setting is not removed in silence, a known one that is not set is', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const unset = async (key: string) => {
     const changes = [{ operation: 'delete', key, value: null }] as const
@@ -314,7 +314,7 @@ test('a misspelt setting is not removed in silence, a known one that is not set 
 })
 
 test('an internal topic keeps its number of partitions and its policy, so that groups keep their offsets', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const offsets = '__consumer_offsets'
   const create = (configs: { name: string; value: string }[] = []) =>
     broker.client.createTopics([{ ...topic(offsets), configs }], NOW)
@@ -335,7 +335,7 @@ test('an internal topic keeps its number of partitions and its policy, so that g
 })
 
 test('dynamic settings of brokers take effect on what topics inherit', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const change = async (name: string, key: string, value: string) =>
     errorOf((await broker.client.alterConfigs([alter(name, [set(key, value)], { type: 'broker' })], NOW))[0])
   assert.equal(await change('', 'log.retention.ms', '1000'), null)
@@ -347,8 +347,8 @@ test('dynamic settings of brokers take effect on what topics inherit', async () 
 })
 
 /** A topic of brokers 1 and 2 of which 2 alone had everything, and died. */
-async function withoutLeader(): Promise<OneBroker> {
-  const broker = await oneBroker({ others: [plaintext(2)] })
+async function withoutLeader(): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', assigned([2, 1]))], NOW)
   const { id, partitions } = broker.image().topicsByName.get('a')!
   const value = encodePartitions([{ ...partitions[0]!, isr: [2] }])
@@ -372,7 +372,7 @@ test('a partition without a leader has one as soon as its topic, or the cluster,
 })
 
 test('groups and client metrics need not exist to be given settings', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const change = async (type: AlterConfig['type'], name: string, key: string, value: string) =>
     errorOf((await broker.client.alterConfigs([alter(name, [set(key, value)], { type })], NOW))[0])
   assert.equal(await change('group', 'g/1', 'share.record.lock.duration.ms', '20000'), null)
@@ -384,7 +384,7 @@ test('groups and client metrics need not exist to be given settings', async () =
 })
 
 test('an unknown outcome is told as a time-out, is not sent again, and does not spoil what follows', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   for (const fault of ['unknown, lost', 'unknown, applied'] as const) {
     broker.faults.nextCommit = fault
     const [outcome] = await broker.client.createTopics([topic(fault.slice(9))], NOW)
@@ -396,7 +396,7 @@ test('an unknown outcome is told as a time-out, is not sent again, and does not 
 
 test('an unfinished growth or creation is removed by the next controller and shows nowhere', async () => {
   const content = memoryContent()
-  const first = await oneBroker({ store: new MemoryStore({ content }) })
+  const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
   const { id } = first.image().topicsByName.get('a')!
   const document = '{"v":1,"partitions":[[[1],[1],1,0,0]]}'
@@ -406,7 +406,7 @@ test('an unfinished growth or creation is removed by the next controller and sho
   }))
   await first.store.commit({ ifRevision: [], puts, deletes: [] })
   await first[Symbol.asyncDispose]()
-  await using second = await oneBroker({ store: new MemoryStore({ content }) })
+  await using second = await controllerFixture({ store: new MemoryStore({ content }) })
   assert.equal(second.image().topicsByName.get('a')!.partitions.length, 2)
   assert.deepEqual(
     [...second.image().partitionsDocuments].map(([topicId, documents]) => [topicId, documents.length]),
@@ -415,7 +415,7 @@ test('an unfinished growth or creation is removed by the next controller and sho
 })
 
 test('a dead leader is replaced before what was asked of the controller earlier is done', async () => {
-  await using broker = await oneBroker({ others: [plaintext(2)] })
+  await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('led', assigned([2, 1]))], NOW)
   const creating = Array.from({ length: 100 }, (_, i) => broker.client.createTopics([topic(`t${i}`)], NOW))
   await broker.registrations[1]![Symbol.asyncDispose]()
@@ -426,7 +426,7 @@ test('a dead leader is replaced before what was asked of the controller earlier 
 })
 
 test('a controller that lost its lease refuses, and is elected again', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const epoch = broker.image().controllerEpoch
   broker.store.loseLease(1)
   const [refused] = await broker.client.createTopics([topic('a')], NOW)
@@ -453,7 +453,7 @@ class SlowStore extends MemoryStore {
 
 test('an operation that was begun in an earlier term writes nothing in the next', async () => {
   const store = new SlowStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
   await broker.timers.settle()
   store.isSlow = true
@@ -486,7 +486,7 @@ class LateStore extends MemoryStore {
 
 test('what a controller removes as garbage, and that arrives late, takes nothing that came to its place', async () => {
   const store = new LateStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a', { partitionCount: DOCUMENT_PARTITIONS_MAX })], NOW)
   const { id, partitions } = broker.image().topicsByName.get('a')!
   const garbage = { key: partitionsKey(id, DOCUMENT_PARTITIONS_MAX), value: encodePartitions(partitions) }
@@ -503,7 +503,7 @@ test('what a controller removes as garbage, and that arrives late, takes nothing
 
 test('a part of a growth that arrives late does not write over partitions that were added since', async () => {
   const store = new LateStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a')], NOW)
   const { id } = broker.image().topicsByName.get('a')!
   const lastDocument = partitionsKey(id, Math.floor(9_999 / DOCUMENT_PARTITIONS_MAX) * DOCUMENT_PARTITIONS_MAX)
@@ -515,7 +515,7 @@ test('a part of a growth that arrives late does not write over partitions that w
 })
 
 test('of two controllers one acts, and the other takes over when it goes', async () => {
-  await using first = await oneBroker()
+  await using first = await controllerFixture()
   const second = await secondController(first)
   await first.client.createTopics([topic('a')], NOW)
   await second.watcher.reached(first.image().revision)
@@ -530,14 +530,14 @@ test('of two controllers one acts, and the other takes over when it goes', async
 })
 
 test('a broker that waits to be elected can stop', async () => {
-  await using first = await oneBroker()
+  await using first = await controllerFixture()
   const second = await secondController(first)
   await first.client.createTopics([topic('a')], NOW)
   await second.controller[Symbol.asyncDispose]()
   await second.watcher[Symbol.asyncDispose]()
 })
 
-async function secondController({ store, config, timers }: OneBroker) {
+async function secondController({ store, config, timers }: ControllerFixture) {
   const onFailure = (error: unknown): void => assert.fail(String(error))
   const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure })
   const [random, logger] = [seededRandom('second'), new MemoryLogger()]

@@ -13,7 +13,7 @@ import {
   supportsKey,
   UnsupportedFeatureError,
 } from '@ottla/metadata'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { planUpdateFeatures } from './feature-plans.ts'
 

@@ -26,7 +26,7 @@ import {
   topicKey,
 } from '@ottla/metadata'
 import type { Acl } from '@ottla/protocol'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import { cut, pack, SET_OPERATIONS_MAX } from './plan.ts'
 
 const A = 'aaaaaaaaaaaaaaaaaaaaaA'

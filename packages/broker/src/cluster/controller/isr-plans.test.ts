@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { emptyImage, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { loadConfig } from '../../config.ts'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import type { AlterIsr } from '../commands/partition-commands.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 

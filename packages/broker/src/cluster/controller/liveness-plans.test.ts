@@ -23,7 +23,7 @@ import {
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { loadConfig } from '../../config.ts'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import { missingDirectories, planRegisterBroker } from './broker-plans.ts'
 import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness-plans.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { applyRevision, encodeSupports, supportsKey } from '@ottla/metadata'
-import { plaintext } from '../../testing/one-broker.ts'
+import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { type PlaceableBroker, placeableBroker, placeReplicas } from './placement.ts'
 

@@ -23,7 +23,7 @@ const OWN: ReplicaLog = { startOffset: 0, endOffset: 7, lastEpoch: 3 }
 type Answer = { readonly start: number; readonly end: number; readonly epoch: number } | ErrorName | 'hang-up' | null
 
 /** Broker 1 asks itself and broker 2, which gives these answers in turn, the last one again and again. */
-async function world(...answers: Answer[]) {
+async function fixture(...answers: Answer[]) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const other = await FakeBroker.start(network.join('host-2'), 9092)
@@ -83,12 +83,12 @@ async function world(...answers: Answer[]) {
 }
 
 test('a broker tells where its replica starts and ends, and the epoch of the last record', async () => {
-  const w = await world({ start: 3, end: 9, epoch: 2 })
+  const w = await fixture({ start: 3, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
 })
 
 test('an earlier version answers with the epoch of the partition, so the epoch of its last record is not known', async () => {
-  const w = await world({ start: 3, end: 9, epoch: EPOCH })
+  const w = await fixture({ start: 3, end: 9, epoch: EPOCH })
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
 })
 
@@ -100,18 +100,18 @@ for (const [what, first] of [
   ['a log that is opened again after a failure', 'KAFKA_STORAGE_ERROR'],
 ] as const) {
   test(`${what}: the broker is asked again`, async () => {
-    const w = await world(first, { start: 0, end: 9, epoch: 2 })
+    const w = await fixture(first, { start: 0, end: 9, epoch: 2 })
     assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   })
 }
 
 test('a broker that never answers, or only that its log has failed, holds the others up until the deadline', async () => {
-  assert.equal(await (await world(null)).ask(12_000), 'silent')
-  assert.equal(await (await world('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
+  assert.equal(await (await fixture(null)).ask(12_000), 'silent')
+  assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
 })
 
 test('a broker that is fenced is not asked any more', async () => {
-  const w = await world('NOT_LEADER_OR_FOLLOWER')
+  const w = await fixture('NOT_LEADER_OR_FOLLOWER')
   w.time.after(500, () => {
     w.state.image = clusterImage([{ leader: -1, isr: [] }], { fenced: [2] })
   })
@@ -119,7 +119,7 @@ test('a broker that is fenced is not asked any more', async () => {
 })
 
 test('a partition does not wait for a broker that has no replica of it', async () => {
-  const w = await world(null)
+  const w = await fixture(null)
   const own = { ...QUESTION, index: 1, brokerIds: [1], brokerEpochs: [11] }
   const all = await w.answers([QUESTION, own], 50)
   assert.deepEqual(
@@ -129,7 +129,7 @@ test('a partition does not wait for a broker that has no replica of it', async (
 })
 
 test('a broker with a failed log is asked less and less often, by one connection', async () => {
-  const w = await world('KAFKA_STORAGE_ERROR')
+  const w = await fixture('KAFKA_STORAGE_ERROR')
   assert.equal(await w.ask(9000), 'failed')
   const count = (api: string) => w.other.asked.filter(({ name }) => name === api).length
   assert.equal(count('ApiVersions'), 1)
@@ -137,7 +137,7 @@ test('a broker with a failed log is asked less and less often, by one connection
 })
 
 test('a broker that takes this one for a client is asked by a new connection', async () => {
-  const w = await world('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
+  const w = await fixture('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   assert.equal(w.other.asked.filter(({ name }) => name === 'ApiVersions').length, 2)
 })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { encodePartitions, NO_LEADER, type PartitionImage, partitionsKey } from '@ottla/metadata'
-import { equalLogs, type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, equalLogs, plaintext } from '../../testing/controller-fixture.ts'
 import type { ControllerOptions } from './controller.ts'
 import { MetadataWriter } from './metadata-writer.ts'
 import { Reconciler } from './reconciler.ts'
@@ -14,8 +14,11 @@ type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
 
 /** Broker 3 alone had everything of the topic, and its data is lost. Brokers 1 and 2 are live, and 2 has more. */
-async function withoutLeader(replicaLogs: ReplicaLogs, configs: { [name: string]: string } = {}): Promise<OneBroker> {
-  const broker = await oneBroker({ others: [plaintext(2)], replicaLogs })
+async function withoutLeader(
+  replicaLogs: ReplicaLogs,
+  configs: { [name: string]: string } = {},
+): Promise<ControllerFixture> {
+  const broker = await controllerFixture({ others: [plaintext(2)], replicaLogs })
   const assignments = [{ index: 0, replicas: [1, 2] }]
   const entries = Object.entries(configs).map(([name, value]) => ({ name, value }))
   const topic = { name: 't', partitionCount: -1, replicationFactor: -1, assignments, configs: entries }
@@ -24,7 +27,7 @@ async function withoutLeader(replicaLogs: ReplicaLogs, configs: { [name: string]
   return broker
 }
 
-async function setPartition(broker: OneBroker, fields: Partial<PartitionImage>): Promise<void> {
+async function setPartition(broker: ControllerFixture, fields: Partial<PartitionImage>): Promise<void> {
   const { id, partitions } = broker.image().topicsByName.get('t')!
   const value = encodePartitions([{ ...partitions[0]!, ...fields }])
   await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
@@ -46,8 +49,8 @@ const answering: ReplicaLogs = {
   },
 }
 
-const leaderOf = (broker: OneBroker) => broker.image().topicsByName.get('t')!.partitions[0]!.leader
-const elect = (broker: OneBroker) => broker.client.electLeaders({ election: 'unclean', partitions: PARTITIONS })
+const leaderOf = (broker: ControllerFixture) => broker.image().topicsByName.get('t')!.partitions[0]!.leader
+const elect = (broker: ControllerFixture) => broker.client.electLeaders({ election: 'unclean', partitions: PARTITIONS })
 
 test('the replica that has the most leads when an operator asks, and other operations do not wait for the answers', async () => {
   const asked = deferred<void>()

@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { encodeBroker } from '@ottla/metadata'
-import { type OneBroker, oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import { DataGenerations } from './data-generations.ts'
 
 const MINUTE_MS = 60_000
 
 /** Broker 1 with two log directories, of which the second may refuse. */
-async function world(others = [plaintext(2)]) {
-  const one = await oneBroker({ others })
+async function fixture(others = [plaintext(2)]) {
+  const one = await controllerFixture({ others })
   const noted = { x: 0, y: 0 }
   const state = { isFull: false }
   const directory = (id: 'x' | 'y') => ({
@@ -38,12 +38,12 @@ async function world(others = [plaintext(2)]) {
   return { one, noted, state, generations, told: () => toldBy(one) }
 }
 
-function toldBy(one: OneBroker): number | undefined {
+function toldBy(one: ControllerFixture): number | undefined {
   return one.image().brokerData.get(1)?.generation
 }
 
 test('the generation of the data rises at the start and each minute: first in all directories, then in the store', async () => {
-  const { one, noted, state, generations, told } = await world()
+  const { one, noted, state, generations, told } = await fixture()
   await using _ = one
   await generations.begin()
   const first = told()!
@@ -68,7 +68,7 @@ test('the generation of the data rises at the start and each minute: first in al
 })
 
 test('a start goes on only when the store has the generation, also if answers are lost', async () => {
-  const { one, generations, told } = await world()
+  const { one, generations, told } = await fixture()
   await using _ = one
   one.faults.nextCommit = 'unknown, lost'
   const begun = generations.begin()
@@ -79,7 +79,7 @@ test('a start goes on only when the store has the generation, also if answers ar
 })
 
 test('a process whose place another one has taken tells nothing more', async () => {
-  const { one, generations, told } = await world()
+  const { one, generations, told } = await fixture()
   await using _ = one
   await generations.begin()
   const before = told()

@@ -18,7 +18,7 @@ const LOGIN: BrokerLogin = { mechanism: 'PLAIN', username: 'peer', password: 'se
 const TIMEOUT_MS = 1_000
 
 /** Broker 1 connects to broker 2, which listens with SASL or has an authorizer. `gone` had the same address before. */
-function world(
+function fixture(
   securityProtocol: SecurityProtocol,
   login: BrokerLogin | { problem: string } = LOGIN,
   { gone = [] }: { gone?: readonly number[] } = {},
@@ -63,7 +63,7 @@ function refused(why: RegExp): (error: unknown) => boolean {
 for (const gone of [[], [7]]) {
   const before = gone.length === 0 ? '' : ', also at the address of a broker that is gone and had no login'
   test(`a broker logs in, and then proves that it is one${before}`, async () => {
-    const w = world('SASL_PLAINTEXT', LOGIN, { gone })
+    const w = fixture('SASL_PLAINTEXT', LOGIN, { gone })
     const peer = await FakeBroker.start(w.host, w.address.port)
     peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
     peer.on(SaslAuthenticate, () => ({ errorCode: 0, errorMessage: null, authBytes: Buffer.alloc(0) }))
@@ -79,7 +79,7 @@ for (const gone of [[], [7]]) {
 }
 
 test('a refused login is told once, and tried again a second later', async () => {
-  const w = world('SASL_PLAINTEXT')
+  const w = fixture('SASL_PLAINTEXT')
   const peer = await FakeBroker.start(w.host, w.address.port)
   peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
   const [refusal, authBytes] = [errorCode('SASL_AUTHENTICATION_FAILED'), Buffer.alloc(0)]
@@ -101,7 +101,7 @@ test('a refused login is told once, and tried again a second later', async () =>
 })
 
 test('a broker without a user for a listener with a login says so, and leaves no connection behind', async () => {
-  const w = world('SASL_PLAINTEXT', { problem: 'no user' })
+  const w = fixture('SASL_PLAINTEXT', { problem: 'no user' })
   await FakeBroker.start(w.host, w.address.port)
   const connecting = assert.rejects(w.connecting(), refused(/wants a login from brokers.*no user/))
   await w.time.settle()
@@ -121,7 +121,7 @@ const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] =
 for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
   for (const [what, act, told] of SLOW) {
     test(`a peer with ${protocol} that ${what} keeps this broker for its time limit at most`, async () => {
-      const w = world(protocol)
+      const w = fixture(protocol)
       const accept = (peer: Connection): void => {
         peer.handlers = { onData: () => act(peer), onClose: () => {} }
       }
@@ -135,7 +135,7 @@ for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
 }
 
 test('a connection that is not needed any more ends during the login', async () => {
-  const w = world('SASL_PLAINTEXT')
+  const w = fixture('SASL_PLAINTEXT')
   const accept = (peer: Connection): void => {
     peer.handlers = { onData: () => {}, onClose: () => {} }
   }

@@ -13,12 +13,12 @@ import {
   sessionKey,
 } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'
-import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import { LeasedSession } from './broker-session.ts'
 import { Registration } from './registration.ts'
 
 const AWAY_MS = 20_000
-/** In the order that `oneBroker` takes them. */
+/** In the order that `controllerFixture` takes them. */
 const [CONTROLLER_LEASE, BROKER_LEASE, NEXT_LEASE] = [1, 2, 3]
 
 /** What a store is while nobody answers: commits are unknown, reads and leases unavailable. */
@@ -47,7 +47,7 @@ class AwayStore extends MemoryStore {
 
 test('a broker keeps running while the store is away, and has a session again once the store is back', async () => {
   const store = new AwayStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
   assert.equal(registration!.session.isLive, true)
   store.isAway = true
@@ -66,7 +66,7 @@ test('a broker keeps running while the store is away, and has a session again on
 
 test('an expired session sends clients away once other leaders may have been elected, until there is a new session', async () => {
   const store = new AwayStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
   const state = () => [registration!.session.isLive, registration!.session.isExpired, broker.expiries.count]
   const { sessions } = broker
@@ -91,7 +91,7 @@ test('an expired session sends clients away once other leaders may have been ele
 
 test('a controller stays in its term while the store is away, and fences dead brokers once the store is back', async () => {
   const store = new AwayStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
   store.isAway = true
   store.loseLease(BROKER_LEASE)
@@ -105,7 +105,7 @@ test('a controller stays in its term while the store is away, and fences dead br
 })
 
 test('a session key whose commit has an unknown outcome is written again', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   broker.faults.nextCommit = 'unknown, lost'
   broker.store.loseLease(BROKER_LEASE)
   await broker.timers.run(1000)
@@ -115,7 +115,7 @@ test('a session key whose commit has an unknown outcome is written again', async
 })
 
 test('two brokers of one address are refused, unless the other has just died', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const { store, watcher, timers, brokerId } = broker
   const taken = plaintext(brokerId).listeners
   const options = {
@@ -151,7 +151,7 @@ test('a process that may be a copy of a live broker does not end its session, an
     [at('localhost'), at('localhost')],
   ] as const
   for (const [first, second] of rows) {
-    await using broker = await oneBroker({ others: [first] })
+    await using broker = await controllerFixture({ others: [first] })
     const { store, watcher, timers } = broker
     const registering = Registration.register({
       store,
@@ -179,7 +179,7 @@ test('a broker whose registration was removed or replaced reports it, and renews
     [null, /broker 2 was unregistered/],
     ['another', /another process is/],
   ] as const) {
-    await using broker = await oneBroker()
+    await using broker = await controllerFixture()
     const { store, watcher, timers } = broker
     const failures: unknown[] = []
     await using registration = await Registration.register({
@@ -213,7 +213,7 @@ test('a broker whose registration was removed or replaced reports it, and renews
 
 test('a broker whose store is away can stop', async () => {
   const store = new AwayStore()
-  await using broker = await oneBroker({ store })
+  await using broker = await controllerFixture({ store })
   store.isAway = true
   store.loseLease(CONTROLLER_LEASE)
   store.loseLease(BROKER_LEASE)

@@ -2,33 +2,33 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { type CommitRequest, encodeSession } from '@ottla/metadata'
-import { oneBroker, plaintext } from '../../testing/one-broker.ts'
+import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import { SessionRevocation } from './session-revocation.ts'
 
 /** A broker that is its own controller, one beside it, and what the suspicion of one of them asks the store for. */
 async function suspect(
   brokerId: number,
-  change?: (world: Awaited<ReturnType<typeof oneBroker>>) => Promise<void>,
+  change?: (fixture: Awaited<ReturnType<typeof controllerFixture>>) => Promise<void>,
   isStopping = false,
 ) {
-  const world = await oneBroker({ others: [plaintext(2)] })
+  const fixture = await controllerFixture({ others: [plaintext(2)] })
   const commits: CommitRequest[] = []
   const store = {
     commit: async (request: CommitRequest) => {
       commits.push(request)
-      await change?.(world)
-      return world.store.commit(request)
+      await change?.(fixture)
+      return fixture.store.commit(request)
     },
   }
   const logger = new MemoryLogger()
-  const suspicions = new SessionRevocation({ store, watcher: world.watcher, logger, isStopping: () => isStopping })
+  const suspicions = new SessionRevocation({ store, watcher: fixture.watcher, logger, isStopping: () => isStopping })
   await suspicions.connectionRefused(brokerId)
-  return { world, commits, logger, suspicions }
+  return { fixture, commits, logger, suspicions }
 }
 
 test('a broker that refuses connections loses its session; a live one starts a new session', async () => {
-  const { world, commits } = await suspect(2)
-  await using one = world
+  const { fixture, commits } = await suspect(2)
+  await using one = fixture
   assert.deepEqual(commits[0]!.deletes, ['alive/2'])
   const before = one.image().brokers.get(2)!.epoch
   await one.timers.run(1000)
@@ -38,8 +38,8 @@ test('a broker that refuses connections loses its session; a live one starts a n
 
 test('a broker that refuses connections is told, unless it or this one stops in order', async () => {
   const warnings = async (isStopping: boolean, isOtherStopping: boolean) => {
-    const { world, logger, suspicions } = await suspect(9, undefined, isStopping)
-    await using one = world
+    const { fixture, logger, suspicions } = await suspect(9, undefined, isStopping)
+    await using one = fixture
     const value = encodeSession({ incarnation: 'another', stopping: isOtherStopping })
     await one.store.commit({ ifRevision: [], puts: [{ key: 'alive/2', value }], deletes: [] })
     await one.watcher.until(({ sessions }) => sessions.get(2)?.incarnation === 'another')
@@ -50,8 +50,8 @@ test('a broker that refuses connections is told, unless it or this one stops in 
 })
 
 test('a live broker that refuses connections loses its session once, and again after a restart', async () => {
-  const { world, commits, suspicions } = await suspect(2)
-  await using one = world
+  const { fixture, commits, suspicions } = await suspect(2)
+  await using one = fixture
   await one.timers.run(1000)
   await suspicions.connectionRefused(2)
   assert.equal(commits.length, 1)
@@ -64,8 +64,8 @@ test('a live broker that refuses connections loses its session once, and again a
 })
 
 test('a controller that refuses connections loses its term with its session', async () => {
-  const { world, commits } = await suspect(1)
-  await using one = world
+  const { fixture, commits } = await suspect(1)
+  await using one = fixture
   assert.deepEqual(commits[0]!.deletes.toSorted(), ['alive/1', 'controller'])
   const epoch = commits[0]!.ifRevision.find(({ key }) => key === 'controller')!.revision
   await one.timers.run(20_000)
@@ -73,19 +73,19 @@ test('a controller that refuses connections loses its term with its session', as
 })
 
 test('a broker without a session is not revoked', async () => {
-  const { world, commits, logger } = await suspect(9)
-  await using _one = world
+  const { fixture, commits, logger } = await suspect(9)
+  await using _one = fixture
   assert.deepEqual([commits, logger.lines], [[], []])
 })
 
 test('a session that began meanwhile is not revoked', async () => {
   let revision = 0
-  const { world } = await suspect(2, async (one) => {
+  const { fixture } = await suspect(2, async (one) => {
     const { value } = (await one.store.read('alive/2')).entries[0]!
     const outcome = await one.store.commit({ ifRevision: [], puts: [{ key: 'alive/2', value }], deletes: [] })
     if (outcome.type === 'committed') revision = outcome.revision
   })
-  await using one = world
+  await using one = fixture
   assert.ok(revision > 0)
   assert.equal((await one.store.read('alive/2')).entries[0]!.revision, revision)
 })

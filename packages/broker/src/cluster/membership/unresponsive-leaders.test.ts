@@ -23,7 +23,7 @@ import { planSilentLeader, SilentLeaders } from './unresponsive-leaders.ts'
 const time = new FakeTime()
 
 /** A cluster whose brokers all live, and what they have written of each other. */
-class World {
+class Fixture {
   image: MetadataImage
 
   constructor(partitions: readonly Partial<PartitionImage>[] = [{}], brokers: readonly number[] = [1, 2, 3]) {
@@ -50,20 +50,20 @@ class World {
 }
 
 test('a leader that answers no follower loses its session, and the reports are removed', () => {
-  const world = new World()
-  world.says(2, 1)
-  assert.equal(world.deleted, null, 'one follower may be the one that is cut off')
-  world.says(3, 1)
-  assert.deepEqual(world.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
+  const fixture = new Fixture()
+  fixture.says(2, 1)
+  assert.equal(fixture.deleted, null, 'one follower may be the one that is cut off')
+  fixture.says(3, 1)
+  assert.deepEqual(fixture.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
 })
 
 test('a revocation compares the session, the controller epoch and the reports that it is based on', () => {
-  const world = new World()
-  world.put(CONTROLLER_KEY, encodeController(1))
-  world.says(2, 1)
-  world.says(3, 1)
-  const { ifRevision, deletes } = planSilentLeader(world.image, 1)!
-  const { sessions, silentReports, controllerEpoch } = world.image
+  const fixture = new Fixture()
+  fixture.put(CONTROLLER_KEY, encodeController(1))
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  const { ifRevision, deletes } = planSilentLeader(fixture.image, 1)!
+  const { sessions, silentReports, controllerEpoch } = fixture.image
   assert.deepEqual(ifRevision, [
     { key: sessionKey(1), revision: sessions.get(1)!.revision },
     { key: CONTROLLER_KEY, revision: controllerEpoch },
@@ -74,72 +74,77 @@ test('a revocation compares the session, the controller epoch and the reports th
 })
 
 test('reports of half of the followers are not enough, and other brokers have no vote', () => {
-  const world = new World([{}, { replicas: [1, 4, 5, 6], isr: [1, 4, 5] }], [1, 2, 3, 4, 5, 6])
-  world.says(2, 1)
-  world.says(3, 1)
-  world.says(6, 1)
-  assert.equal(world.deleted, null)
-  world.says(4, 1)
-  assert.deepEqual(world.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3), silentReportKey(1, 4)])
+  const fixture = new Fixture([{}, { replicas: [1, 4, 5, 6], isr: [1, 4, 5] }], [1, 2, 3, 4, 5, 6])
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  fixture.says(6, 1)
+  assert.equal(fixture.deleted, null)
+  fixture.says(4, 1)
+  assert.deepEqual(fixture.deleted, [
+    sessionKey(1),
+    silentReportKey(1, 2),
+    silentReportKey(1, 3),
+    silentReportKey(1, 4),
+  ])
 })
 
 test('of two brokers that do not reach each other neither revokes the other', () => {
-  const world = new World([{ replicas: [1, 2], isr: [1, 2] }], [1, 2])
-  world.says(2, 1)
-  assert.equal(world.deleted, null)
+  const fixture = new Fixture([{ replicas: [1, 2], isr: [1, 2] }], [1, 2])
+  fixture.says(2, 1)
+  assert.equal(fixture.deleted, null)
 })
 
 test('a report about an earlier session does not count', () => {
-  const world = new World()
-  world.says(2, 1)
-  world.says(3, 1)
-  world.sign(1)
-  assert.equal(world.deleted, null)
-  world.says(2, 1)
-  assert.equal(world.deleted, null)
+  const fixture = new Fixture()
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  fixture.sign(1)
+  assert.equal(fixture.deleted, null)
+  fixture.says(2, 1)
+  assert.equal(fixture.deleted, null)
 })
 
 test('stopping and fenced followers have no vote, and are not counted', () => {
-  const world = new World([{ replicas: [1, 2, 3, 4], isr: [1, 2, 3, 4] }], [1, 2, 3, 4])
-  world.says(2, 1)
-  world.says(3, 1)
-  world.sign(3, true)
-  assert.equal(world.deleted, null)
+  const fixture = new Fixture([{ replicas: [1, 2, 3, 4], isr: [1, 2, 3, 4] }], [1, 2, 3, 4])
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  fixture.sign(3, true)
+  assert.equal(fixture.deleted, null)
 })
 
 test('a leader that is the only replica in sync keeps its session: no other replica could lead', () => {
-  const world = new World([{ isr: [1] }, { isr: [1, 2] }])
-  world.says(2, 1)
-  world.says(3, 1)
-  assert.equal(world.deleted, null)
+  const fixture = new Fixture([{ isr: [1] }, { isr: [1, 2] }])
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  assert.equal(fixture.deleted, null)
 })
 
 test('a broker that leads nothing keeps its session, whatever is reported', () => {
-  const world = new World([{ leader: 2 }])
-  world.says(2, 1)
-  world.says(3, 1)
-  assert.equal(world.deleted, null)
+  const fixture = new Fixture([{ leader: 2 }])
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  assert.equal(fixture.deleted, null)
 })
 
 const lease = (isLive: boolean): Lease => ({ isLive: () => isLive }) as unknown as Lease
 
-function reports(world: World, options: { isLive?: boolean; outcome?: CommitOutcome } = {}) {
+function reports(fixture: Fixture, options: { isLive?: boolean; outcome?: CommitOutcome } = {}) {
   const committed: CommitRequest[] = []
   const own = lease(options.isLive ?? true)
   const store = {
     commit: async (request: CommitRequest): Promise<CommitOutcome> => {
       committed.push(request)
-      return options.outcome ?? { type: 'committed', revision: world.image.revision + 1 }
+      return options.outcome ?? { type: 'committed', revision: fixture.image.revision + 1 }
     },
   }
   const logger = new MemoryLogger()
-  const silentLeaders = new SilentLeaders({ brokerId: 2, store, watcher: world, logger, lease: () => own })
+  const silentLeaders = new SilentLeaders({ brokerId: 2, store, watcher: fixture, logger, lease: () => own })
   return { silentLeaders, committed, own }
 }
 
 test('a report is written once for a session, tied to the writer’s lease, and removed when the leader answers', async () => {
-  const world = new World()
-  const { silentLeaders, committed, own } = reports(world)
+  const fixture = new Fixture()
+  const { silentLeaders, committed, own } = reports(fixture)
   silentLeaders.withdraw(1)
   assert.equal(committed.length, 0)
   silentLeaders.report(1)
@@ -149,7 +154,7 @@ test('a report is written once for a session, tied to the writer’s lease, and 
     [[key, own]],
   )
   await time.settle()
-  world.says(2, 1)
+  fixture.says(2, 1)
   silentLeaders.report(1)
   assert.equal(committed.length, 1)
   silentLeaders.withdraw(1)
@@ -158,14 +163,14 @@ test('a report is written once for a session, tied to the writer’s lease, and 
 
 test('a report whose commit ends after the leader has answered is removed, and never counted', async () => {
   for (const isImageFirst of [true, false]) {
-    const world = new World()
-    const { silentLeaders, committed } = reports(world)
+    const fixture = new Fixture()
+    const { silentLeaders, committed } = reports(fixture)
     silentLeaders.report(1)
     silentLeaders.withdraw(1)
     if (!isImageFirst) await time.settle()
-    world.says(2, 1)
-    world.says(3, 1)
-    silentLeaders.publish(world.image)
+    fixture.says(2, 1)
+    fixture.says(3, 1)
+    silentLeaders.publish(fixture.image)
     await time.settle()
     assert.deepEqual(
       committed.map(({ deletes }) => deletes),
@@ -175,43 +180,43 @@ test('a report whose commit ends after the leader has answered is removed, and n
 })
 
 test('a slow store gets each report and each revocation once', () => {
-  const world = new World()
-  const { silentLeaders, committed } = reports(world)
+  const fixture = new Fixture()
+  const { silentLeaders, committed } = reports(fixture)
   for (let look = 0; look < 5; look++) silentLeaders.report(1)
   assert.equal(committed.length, 1)
-  world.says(2, 1)
-  const next = reports(world)
-  for (let image = 0; image < 5; image++) next.silentLeaders.publish(world.image)
+  fixture.says(2, 1)
+  const next = reports(fixture)
+  for (let image = 0; image < 5; image++) next.silentLeaders.publish(fixture.image)
   assert.equal(next.committed.length, 1)
 })
 
 test('a broker without a session writes no report, and none is written about a broker without a session', () => {
-  const world = new World()
-  const dead = reports(world, { isLive: false })
+  const fixture = new Fixture()
+  const dead = reports(fixture, { isLive: false })
   dead.silentLeaders.report(1)
-  const alive = reports(world)
+  const alive = reports(fixture)
   alive.silentLeaders.report(7)
   assert.deepEqual([...dead.committed, ...alive.committed], [])
 })
 
 test('a follower that has reported revokes a session once, and tries again after a conflict', async () => {
-  const world = new World()
-  world.says(2, 1)
-  world.says(3, 1)
-  const { silentLeaders, committed } = reports(world)
+  const fixture = new Fixture()
+  fixture.says(2, 1)
+  fixture.says(3, 1)
+  const { silentLeaders, committed } = reports(fixture)
   silentLeaders.report(1)
-  silentLeaders.publish(world.image)
-  silentLeaders.publish(world.image)
+  silentLeaders.publish(fixture.image)
+  silentLeaders.publish(fixture.image)
   assert.equal(committed.length, 1)
-  const refused = reports(world, { outcome: { type: 'conflict' } })
+  const refused = reports(fixture, { outcome: { type: 'conflict' } })
   refused.silentLeaders.report(1)
-  refused.silentLeaders.publish(world.image)
+  refused.silentLeaders.publish(fixture.image)
   await Promise.resolve()
   await Promise.resolve()
-  refused.silentLeaders.publish(world.image)
+  refused.silentLeaders.publish(fixture.image)
   assert.equal(refused.committed.length, 2)
-  world.put(silentReportKey(1, 2), null)
-  const bystander = reports(world)
-  bystander.silentLeaders.publish(world.image)
+  fixture.put(silentReportKey(1, 2), null)
+  const bystander = reports(fixture)
+  bystander.silentLeaders.publish(fixture.image)
   assert.deepEqual(bystander.committed, [])
 })

@@ -9,17 +9,17 @@ import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
-import { StillWorld } from '../../testing/broker-fixture.ts'
+import { BrokerFixture } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
 
 const ROUNDS_MAX = 1000
 
 /** The groups' topic is there, and all of it loaded. */
-async function loaded(world: StillWorld, client: RawClient): Promise<void> {
+async function loaded(fixture: BrokerFixture, client: RawClient): Promise<void> {
   await client.ask(FindCoordinator, 4, { coordinatorKeys: ['g'] })
   for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
     if ((await listed(client)) !== 'COORDINATOR_LOAD_IN_PROGRESS') return
-    await world.time.run(1)
+    await fixture.time.run(1)
   }
   assert.fail('The groups are loaded in the end')
 }
@@ -52,29 +52,29 @@ async function fetched(client: RawClient): Promise<number | string> {
 }
 
 test('the first request for a coordinator creates the topic; before that no broker is the coordinator', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   assert.deepEqual([await commit(client, 1), await fetched(client)], ['NOT_COORDINATOR', 'NOT_COORDINATOR'])
   assert.equal(await listed(client), '')
-  await loaded(world, client)
+  await loaded(fixture, client)
   assert.deepEqual([await commit(client, 1), await fetched(client)], ['NONE', 1])
 })
 
 test('offsets and members survive a restart of the broker', async () => {
-  const world = await StillWorld.start({ settings: { 'group.initial.rebalance.delay.ms': '0' } })
-  const first = await world.connect()
-  await world.createTopic(first, 't')
-  await loaded(world, first)
+  const fixture = await BrokerFixture.start({ settings: { 'group.initial.rebalance.delay.ms': '0' } })
+  const first = await fixture.connect()
+  await fixture.createTopic(first, 't')
+  await loaded(fixture, first)
   assert.equal(await commit(first, 7), 'NONE')
   const protocols = [{ name: 'range', metadata: Buffer.from('m') }]
   const join = { groupId: 'h', sessionTimeoutMs: 10_000, rebalanceTimeoutMs: 10_000, protocolType: 'x', protocols }
   first.send(JoinGroup, 3, { ...join, memberId: '' })
-  await world.time.run(1)
+  await fixture.time.run(1)
   const { memberId, generationId } = (await first.receive(JoinGroup, 3))!
   const member = { groupId: 'h', memberId, generationId }
   await first.ask(SyncGroup, 2, { ...member, assignments: [{ memberId, assignment: Buffer.from('a') }] })
-  await using second = await world.restart()
+  await using second = await fixture.restart()
   const client = await second.connect()
   await loaded(second, client)
   assert.equal(await fetched(client), 7)
@@ -84,40 +84,40 @@ test('offsets and members survive a restart of the broker', async () => {
 })
 
 test('deleting __consumer_offsets removes all groups, and new ones can be created', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  await loaded(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await loaded(fixture, client)
   await commit(client, 7)
   assert.equal(await listed(client), 'g Empty')
   const topics = [{ name: '__consumer_offsets', topicId: ZERO_UUID }]
   const deleted = await client.ask(DeleteTopics, 6, { topics, timeoutMs: 1000 })
   assert.equal(deleted.responses[0]!.errorCode, 0)
   assert.equal(await fetched(client), 'NOT_COORDINATOR')
-  await loaded(world, client)
+  await loaded(fixture, client)
   assert.deepEqual([await listed(client), await fetched(client)], ['', -1])
 })
 
 test('deleting a topic removes its offsets', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  const topicId = await world.createTopic(client, 't')
-  await loaded(world, client)
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  const topicId = await fixture.createTopic(client, 't')
+  await loaded(fixture, client)
   await commit(client, 7)
   await client.ask(DeleteTopics, 6, { topics: [{ topicId }], timeoutMs: 1000 })
   assert.equal(await fetched(client), -1)
 })
 
 test('a commit that is never written to the disk is answered in time, and counts once it was', async () => {
-  await using world = await StillWorld.start()
-  const client = await world.connect()
-  await world.createTopic(client, 't')
-  await loaded(world, client)
-  world.disk.holdSyncs()
+  await using fixture = await BrokerFixture.start()
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  await loaded(fixture, client)
+  fixture.disk.holdSyncs()
   sendCommit(client, 7)
-  await world.time.run(5000)
+  await fixture.time.run(5000)
   assert.equal(await committed(client), 'COORDINATOR_NOT_AVAILABLE')
-  world.disk.releaseSyncs()
-  await world.time.settle()
+  fixture.disk.releaseSyncs()
+  await fixture.time.settle()
   assert.equal(await fetched(client), 7)
 })

@@ -7,18 +7,18 @@ import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { StillWorld } from '../../testing/broker-fixture.ts'
+import { BrokerFixture } from '../../testing/broker-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
 
 const MEMBER = { memberId: 'm', rebalanceTimeoutMs: 60_000, topicPartitions: [] }
 
-async function open(): Promise<{ world: StillWorld; client: RawClient }> {
-  const world = await StillWorld.start({ settings: { 'offsets.topic.num.partitions': '1' } })
-  const client = await world.connect()
-  await world.createTopic(client, 't')
+async function open(): Promise<{ fixture: BrokerFixture; client: RawClient }> {
+  const fixture = await BrokerFixture.start({ settings: { 'offsets.topic.num.partitions': '1' } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
   await client.ask(FindCoordinator, 4, { coordinatorKeys: ['g'] })
-  await world.time.run(100)
-  return { world, client }
+  await fixture.time.run(100)
+  return { fixture, client }
 }
 
 function sendCommit(client: RawClient, groupId: string, committedOffset: number): void {
@@ -43,26 +43,26 @@ async function fetched(
 }
 
 test('while nothing is committed, clients see the last committed offsets and groups', async () => {
-  const { world, client } = await open()
-  await using _ = world
+  const { fixture, client } = await open()
+  await using _ = fixture
   for (const groupId of ['g', 'h']) {
     sendCommit(client, groupId, 1)
     assert.equal(await committed(client), 'NONE')
   }
-  world.disk.holdSyncs()
-  const consumer = await world.connect()
+  fixture.disk.holdSyncs()
+  const consumer = await fixture.connect()
   sendCommit(consumer, 'g', 2)
   sendCommit(consumer, 'new', 2)
-  await world.time.settle()
+  await fixture.time.settle()
   assert.deepEqual([await fetched(client, 'g'), await fetched(client, 'h'), await fetched(client, 'new')], [1, 1, -1])
   assert.equal(await fetched(client, 'h', { requireStable: true }), 1, 'Nothing of h is under way')
   const { groups } = await client.ask(ListGroups, 4, { statesFilter: [] })
   assert.deepEqual(groups.map(({ groupId }) => groupId).sort(), ['g', 'h'])
-  const successor = await world.connect()
+  const successor = await fixture.connect()
   const topics = [{ name: 't', partitionIndexes: [0] }]
   successor.send(OffsetFetch, 9, { groups: [{ groupId: 'g', topics }], requireStable: true })
-  await world.time.run(1000)
-  world.disk.releaseSyncs()
+  await fixture.time.run(1000)
+  fixture.disk.releaseSyncs()
   const taken = await successor.receive(OffsetFetch, 9)
   assert.equal(taken!.groups[0]!.topics[0]!.partitions[0]!.committedOffset, 2, 'It has waited for the last commit')
   assert.deepEqual([await committed(consumer), await committed(consumer)], ['NONE', 'NONE'])
@@ -70,19 +70,19 @@ test('while nothing is committed, clients see the last committed offsets and gro
 })
 
 test('a member of a consumer group may fetch and commit offsets before it is told of its next epoch', async () => {
-  const { world, client } = await open()
-  await using _ = world
+  const { fixture, client } = await open()
+  await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }
   assert.equal((await client.ask(ConsumerGroupHeartbeat, 1, join)).memberEpoch, 2)
-  world.disk.holdSyncs()
-  const heartbeats = await world.connect()
+  fixture.disk.holdSyncs()
+  const heartbeats = await fixture.connect()
   heartbeats.send(ConsumerGroupHeartbeat, 1, { ...join, memberEpoch: 2, subscribedTopicNames: ['t', 'later'] })
-  await world.time.settle()
+  await fixture.time.settle()
   assert.equal(await fetched(client, 'g', { memberId: 'm', memberEpoch: 2 }), -1)
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset: 5 }] }]
   client.send(OffsetCommit, 9, { groupId: 'g', memberId: 'm', generationIdOrMemberEpoch: 2, topics })
-  await world.time.settle()
-  world.disk.releaseSyncs()
+  await fixture.time.settle()
+  fixture.disk.releaseSyncs()
   const { topics: told } = (await client.receive(OffsetCommit, 9))!
   assert.equal(errorName(told[0]!.partitions[0]!.errorCode), 'NONE')
   assert.equal((await heartbeats.receive(ConsumerGroupHeartbeat, 1))!.memberEpoch, 3)
@@ -91,14 +91,14 @@ test('a member of a consumer group may fetch and commit offsets before it is tol
 })
 
 test('a heartbeat that brings nothing new is answered while commits of offsets wait', async () => {
-  const { world, client } = await open()
-  await using _ = world
+  const { fixture, client } = await open()
+  await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }
   await client.ask(ConsumerGroupHeartbeat, 1, join)
-  world.disk.holdSyncs()
-  sendCommit(await world.connect(), 'h', 2)
-  await world.time.settle()
+  fixture.disk.holdSyncs()
+  sendCommit(await fixture.connect(), 'h', 2)
+  await fixture.time.settle()
   const reply = await client.ask(ConsumerGroupHeartbeat, 1, { memberId: 'm', groupId: 'g', memberEpoch: 2 })
   assert.deepEqual([errorName(reply.errorCode), reply.memberEpoch], ['NONE', 2])
-  world.disk.releaseSyncs()
+  fixture.disk.releaseSyncs()
 })

@@ -2,52 +2,52 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { groupRecord } from './group-records.ts'
-import { GroupMachineHarness } from './testing/group-machine-fixture.ts'
+import { GroupMachineFixture } from './testing/group-machine-fixture.ts'
 
 const types = (records: readonly { type: string; value: unknown }[]) =>
   records.map(({ type, value }) => `${value === null ? '-' : '+'}${type}`)
 
 test('a group that has only offsets is empty and has no protocol type', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit()
-  assert.deepEqual(harness.list(), ['g classic Empty ""'])
-  harness.restart()
-  assert.deepEqual(harness.list(), ['g classic Empty ""'])
+  const fixture = new GroupMachineFixture()
+  fixture.commit()
+  assert.deepEqual(fixture.list(), ['g classic Empty ""'])
+  fixture.restart()
+  assert.deepEqual(fixture.list(), ['g classic Empty ""'])
 })
 
 test('groups are filtered by state and type, in any letter case; unknown values match no group', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit({ group: 'simple' })
-  harness.joined({ group: 'classic' })
-  harness.consumerHeartbeat({ groupId: 'new' })
+  const fixture = new GroupMachineFixture()
+  fixture.commit({ group: 'simple' })
+  fixture.joined({ group: 'classic' })
+  fixture.consumerHeartbeat({ groupId: 'new' })
   const lines = [
     'simple classic Empty ""',
     'classic classic CompletingRebalance "consumer"',
     'new consumer Stable "consumer"',
   ]
-  assert.deepEqual(harness.list(), lines)
-  assert.deepEqual(harness.list({ states: ['empty', 'STABLE'] }), [lines[0], lines[2]])
-  assert.deepEqual(harness.list({ states: [' completingrebalance '] }), [lines[1]])
-  assert.deepEqual(harness.list({ types: ['Classic'] }), [lines[0], lines[1]])
-  assert.deepEqual(harness.list({ types: ['classic'], states: ['stable'] }), [])
-  assert.deepEqual(harness.list({ states: ['nonsense'] }), [])
-  assert.deepEqual(harness.list({ types: ['share', 'nonsense'] }), [])
+  assert.deepEqual(fixture.list(), lines)
+  assert.deepEqual(fixture.list({ states: ['empty', 'STABLE'] }), [lines[0], lines[2]])
+  assert.deepEqual(fixture.list({ states: [' completingrebalance '] }), [lines[1]])
+  assert.deepEqual(fixture.list({ types: ['Classic'] }), [lines[0], lines[1]])
+  assert.deepEqual(fixture.list({ types: ['classic'], states: ['stable'] }), [])
+  assert.deepEqual(fixture.list({ states: ['nonsense'] }), [])
+  assert.deepEqual(fixture.list({ types: ['share', 'nonsense'] }), [])
 })
 
 test('each API describes groups of its own protocol only', () => {
-  const harness = new GroupMachineHarness()
-  harness.joined({ group: 'classic' })
-  harness.consumerHeartbeat({ groupId: 'new' })
+  const fixture = new GroupMachineFixture()
+  fixture.joined({ group: 'classic' })
+  fixture.consumerHeartbeat({ groupId: 'new' })
   const classic = (groupId: string) => {
-    const { groupState, errorCode, errorMessage } = harness.machine.describe(groupId, 6).reply
+    const { groupState, errorCode, errorMessage } = fixture.machine.describe(groupId, 6).reply
     return [groupState, errorName(errorCode), errorMessage ?? null]
   }
   assert.deepEqual(classic('classic'), ['CompletingRebalance', 'NONE', null])
   assert.deepEqual(classic('new'), ['Dead', 'GROUP_ID_NOT_FOUND', 'Group new is not a classic group.'])
   assert.deepEqual(classic('none'), ['Dead', 'GROUP_ID_NOT_FOUND', 'Group none not found.'])
-  assert.equal(harness.machine.describe('none', 5).reply.errorCode, 0)
+  assert.equal(fixture.machine.describe('none', 5).reply.errorCode, 0)
   const consumer = (groupId: string) => {
-    const { groupState, errorCode, errorMessage } = harness.machine.describeConsumer(groupId).reply
+    const { groupState, errorCode, errorMessage } = fixture.machine.describeConsumer(groupId).reply
     return [groupState, errorName(errorCode), errorMessage ?? null]
   }
   assert.deepEqual(consumer('new'), ['Stable', 'NONE', null])
@@ -56,14 +56,14 @@ test('each API describes groups of its own protocol only', () => {
 })
 
 test('an empty group is deleted with its offsets, in this order; one with members is not', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit()
-  harness.commitInTransaction(70)
-  harness.commitInTransaction(71, { partition: 1 })
-  harness.joined({ group: 'busy' })
-  harness.consumerHeartbeat({ groupId: 'new' })
-  const written = harness.written(() =>
-    assert.deepEqual(harness.deleteGroups('g', 'busy', 'new', 'none'), [
+  const fixture = new GroupMachineFixture()
+  fixture.commit()
+  fixture.commitInTransaction(70)
+  fixture.commitInTransaction(71, { partition: 1 })
+  fixture.joined({ group: 'busy' })
+  fixture.consumerHeartbeat({ groupId: 'new' })
+  const written = fixture.written(() =>
+    assert.deepEqual(fixture.deleteGroups('g', 'busy', 'new', 'none'), [
       'g: NONE',
       'busy: NON_EMPTY_GROUP',
       'new: NON_EMPTY_GROUP',
@@ -71,105 +71,105 @@ test('an empty group is deleted with its offsets, in this order; one with member
     ]),
   )
   assert.deepEqual(types(written), ['-offsetCommit', '-offsetCommit', '-groupMetadata'])
-  assert.equal(harness.machine.groups.size, 2)
-  harness.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
-  harness.restart()
-  assert.deepEqual([harness.fetch(), harness.machine.groups.size], [[], 2])
+  assert.equal(fixture.machine.groups.size, 2)
+  fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
+  fixture.restart()
+  assert.deepEqual([fixture.fetch(), fixture.machine.groups.size], [[], 2])
 })
 
 test('an empty consumer group is deleted whole', () => {
-  const harness = new GroupMachineHarness()
-  harness.consumerHeartbeat()
-  harness.consumerHeartbeat({ memberEpoch: -1 })
-  assert.deepEqual(harness.list(), ['g consumer Empty "consumer"'])
-  assert.deepEqual(harness.deleteGroups('g'), ['g: NONE'])
-  harness.restart()
-  assert.equal(harness.machine.groups.size, 0)
+  const fixture = new GroupMachineFixture()
+  fixture.consumerHeartbeat()
+  fixture.consumerHeartbeat({ memberEpoch: -1 })
+  assert.deepEqual(fixture.list(), ['g consumer Empty "consumer"'])
+  assert.deepEqual(fixture.deleteGroups('g'), ['g: NONE'])
+  fixture.restart()
+  assert.equal(fixture.machine.groups.size, 0)
 })
 
 test('a deleted group of an older Apache Kafka does not come back after compaction', () => {
-  const harness = new GroupMachineHarness()
-  harness.transcript.append(groupRecord('consumerGroupMetadata', { groupId: 'g' }, { epoch: 4 }))
-  harness.transcript.append(groupRecord('consumerGroupPartitionMetadata', { groupId: 'g' }, { topics: [] }))
-  assert.deepEqual(harness.deleteGroups('g'), ['g: NONE'])
-  const last = new Map(harness.transcript.log.map((logged) => [logged.record.key.toString('hex'), logged]))
-  harness.transcript.log.splice(0, Infinity, ...last.values().filter(({ record }) => record.value !== null))
-  harness.restart()
-  assert.deepEqual(harness.list(), [])
+  const fixture = new GroupMachineFixture()
+  fixture.transcript.append(groupRecord('consumerGroupMetadata', { groupId: 'g' }, { epoch: 4 }))
+  fixture.transcript.append(groupRecord('consumerGroupPartitionMetadata', { groupId: 'g' }, { topics: [] }))
+  assert.deepEqual(fixture.deleteGroups('g'), ['g: NONE'])
+  const last = new Map(fixture.transcript.log.map((logged) => [logged.record.key.toString('hex'), logged]))
+  fixture.transcript.log.splice(0, Infinity, ...last.values().filter(({ record }) => record.value !== null))
+  fixture.restart()
+  assert.deepEqual(fixture.list(), [])
 })
 
 test('the first join makes a group; if its record is refused there is none', () => {
-  const harness = new GroupMachineHarness()
-  harness.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
-  harness.join()
-  assert.equal(harness.machine.groups.size, 0)
-  assert.deepEqual(types(harness.written(() => harness.join())), ['+groupMetadata'])
-  assert.deepEqual(harness.list(), ['g classic Empty ""'])
+  const fixture = new GroupMachineFixture()
+  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.join()
+  assert.equal(fixture.machine.groups.size, 0)
+  assert.deepEqual(types(fixture.written(() => fixture.join())), ['+groupMetadata'])
+  assert.deepEqual(fixture.list(), ['g classic Empty ""'])
 })
 
 test('giving out a member id creates no group', () => {
-  const harness = new GroupMachineHarness()
-  assert.equal(errorName(harness.join('stranger').reply.errorCode), 'UNKNOWN_MEMBER_ID')
-  assert.equal(harness.machine.groups.size, 0)
+  const fixture = new GroupMachineFixture()
+  assert.equal(errorName(fixture.join('stranger').reply.errorCode), 'UNKNOWN_MEMBER_ID')
+  assert.equal(fixture.machine.groups.size, 0)
 })
 
 test('an empty consumer group gives way to the first member of the classic protocol, and keeps its offsets', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit()
-  harness.consumerHeartbeat()
-  harness.consumerHeartbeat({ memberEpoch: -1 })
-  const written = harness.written(() => harness.join())
+  const fixture = new GroupMachineFixture()
+  fixture.commit()
+  fixture.consumerHeartbeat()
+  fixture.consumerHeartbeat({ memberEpoch: -1 })
+  const written = fixture.written(() => fixture.join())
   assert.deepEqual(types(written).slice(-2), ['-consumerGroupMetadata', '+groupMetadata'])
-  assert.deepEqual([harness.list(), harness.fetch()], [['g classic Empty ""'], ['t-0=5']])
-  harness.restart()
-  assert.deepEqual([harness.list(), harness.fetch()], [['g classic Empty ""'], ['t-0=5']])
+  assert.deepEqual([fixture.list(), fixture.fetch()], [['g classic Empty ""'], ['t-0=5']])
+  fixture.restart()
+  assert.deepEqual([fixture.list(), fixture.fetch()], [['g classic Empty ""'], ['t-0=5']])
 })
 
 test('an empty consumer group stays if the log refuses its tombstones', () => {
-  const harness = new GroupMachineHarness()
-  harness.consumerHeartbeat()
-  harness.consumerHeartbeat({ memberEpoch: -1 })
-  harness.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
-  harness.join()
-  assert.deepEqual(harness.list(), ['g consumer Empty "consumer"'])
-  assert.equal(harness.consumerHeartbeat().reply.memberEpoch! > 0, true)
+  const fixture = new GroupMachineFixture()
+  fixture.consumerHeartbeat()
+  fixture.consumerHeartbeat({ memberEpoch: -1 })
+  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.join()
+  assert.deepEqual(fixture.list(), ['g consumer Empty "consumer"'])
+  assert.equal(fixture.consumerHeartbeat().reply.memberEpoch! > 0, true)
 })
 
 test('an empty classic group gives way to the first member of the consumer protocol, and keeps its offsets', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit()
-  const { memberId } = harness.join().reply
-  const written = harness.written(() => harness.consumerHeartbeat())
+  const fixture = new GroupMachineFixture()
+  fixture.commit()
+  const { memberId } = fixture.join().reply
+  const written = fixture.written(() => fixture.consumerHeartbeat())
   assert.deepEqual(types(written).slice(0, 2), ['-groupMetadata', '+consumerGroupMemberMetadata'])
-  assert.deepEqual([harness.list(), harness.fetch()], [['g consumer Stable "consumer"'], ['t-0=5']])
+  assert.deepEqual([fixture.list(), fixture.fetch()], [['g consumer Stable "consumer"'], ['t-0=5']])
   // Whoever was given an id in the old group has no place in the new one, and no timer any more.
-  assert.ok([...harness.transcript.timers.keys()].every((key) => !key.includes(memberId!)))
-  harness.restart()
-  assert.deepEqual(harness.list(), ['g consumer Stable "consumer"'])
+  assert.ok([...fixture.transcript.timers.keys()].every((key) => !key.includes(memberId!)))
+  fixture.restart()
+  assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
 test('a refused heartbeat neither creates nor removes a group', () => {
-  const harness = new GroupMachineHarness()
-  harness.commit()
-  assert.equal(harness.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')
-  assert.equal(harness.consumerHeartbeat({ groupId: 'none', memberEpoch: -1 }).error, 'GROUP_ID_NOT_FOUND')
-  harness.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
-  harness.consumerHeartbeat()
-  assert.deepEqual([harness.list(), harness.machine.groups.size], [['g classic Empty ""'], 1])
+  const fixture = new GroupMachineFixture()
+  fixture.commit()
+  assert.equal(fixture.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')
+  assert.equal(fixture.consumerHeartbeat({ groupId: 'none', memberEpoch: -1 }).error, 'GROUP_ID_NOT_FOUND')
+  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.consumerHeartbeat()
+  assert.deepEqual([fixture.list(), fixture.machine.groups.size], [['g classic Empty ""'], 1])
 })
 
 test('groups do not touch each other', () => {
-  const harness = new GroupMachineHarness()
-  const { memberId, generationId } = harness.joined({ group: 'a' })
-  harness.joined({ group: 'b' })
-  assert.equal(harness.commit({ group: 'b', memberId, generation: generationId! }), 'UNKNOWN_MEMBER_ID')
-  harness.commit({ group: 'c' })
-  assert.deepEqual([harness.fetch({ group: 'a' }), harness.fetch({ group: 'c' })], [[], ['t-0=5']])
+  const fixture = new GroupMachineFixture()
+  const { memberId, generationId } = fixture.joined({ group: 'a' })
+  fixture.joined({ group: 'b' })
+  assert.equal(fixture.commit({ group: 'b', memberId, generation: generationId! }), 'UNKNOWN_MEMBER_ID')
+  fixture.commit({ group: 'c' })
+  assert.deepEqual([fixture.fetch({ group: 'a' }), fixture.fetch({ group: 'c' })], [[], ['t-0=5']])
 })
 
 test('records of unknown types are ignored', () => {
-  const harness = new GroupMachineHarness()
-  harness.transcript.subject.apply(
+  const fixture = new GroupMachineFixture()
+  fixture.transcript.subject.apply(
     { key: Buffer.from([0, 18, 0, 0]), value: Buffer.alloc(2) },
     {
       timestampMs: 0,
@@ -179,24 +179,24 @@ test('records of unknown types are ignored', () => {
       endOffset: 1,
     },
   )
-  assert.equal(harness.machine.groups.size, 0)
+  assert.equal(fixture.machine.groups.size, 0)
 })
 
 test('when the machine is unloaded, waiting requests get NOT_COORDINATOR', () => {
-  const harness = new GroupMachineHarness()
-  const { memberId } = harness.join().reply
-  const waiting = harness.join(memberId)
+  const fixture = new GroupMachineFixture()
+  const { memberId } = fixture.join().reply
+  const waiting = fixture.join(memberId)
   assert.equal(waiting.isAnswered, false)
-  harness.transcript.run(harness.machine.unloaded())
+  fixture.transcript.run(fixture.machine.unloaded())
   assert.equal(errorName(waiting.reply.errorCode), 'NOT_COORDINATOR')
 })
 
 test('after a fail-over the sessions of all members start again', () => {
-  const harness = new GroupMachineHarness()
-  harness.consumerHeartbeat()
-  harness.restart()
-  harness.transcript.advance(44_999)
-  assert.deepEqual(harness.list(), ['g consumer Stable "consumer"'])
-  harness.transcript.advance(1)
-  assert.deepEqual(harness.list(), ['g consumer Empty "consumer"'])
+  const fixture = new GroupMachineFixture()
+  fixture.consumerHeartbeat()
+  fixture.restart()
+  fixture.transcript.advance(44_999)
+  assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
+  fixture.transcript.advance(1)
+  assert.deepEqual(fixture.list(), ['g consumer Empty "consumer"'])
 })

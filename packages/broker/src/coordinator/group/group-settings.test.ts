@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configKey, emptyImage, type MetadataImage } from '@ottla/metadata'
-import { brokerConfig } from '../../testing/memory-broker.ts'
+import { brokerConfig } from '../../testing/broker-fixture.ts'
 import { GroupSettingsReader } from './group-settings.ts'
 
 const withFeature = (level: number): MetadataImage => ({

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import { type Asked, CoordinatorWorld, put } from '../../testing/coordinator-fixture.ts'
+import { type Asked, CoordinatorFixture, put } from '../../testing/coordinator-fixture.ts'
 
 const SEEDS = 40
 const STEPS = 60
@@ -13,13 +13,13 @@ const TOO_FEW = { replicas: [1, 2], minInSyncReplicas: 2 }
 
 test('no request waits while too few replicas are in sync, and what was answered stays', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
-    const world = await CoordinatorWorld.open({ seed, appendsUnderMinIsr: false })
-    const { random, disk } = world
+    const fixture = await CoordinatorFixture.open({ seed, appendsUnderMinIsr: false })
+    const { random, disk } = fixture
     const asked: Asked[] = []
     let [isHeld, hasTooFew, last] = [false, false, 0]
     const steps = [
-      () => asked.push(world.submit(put(['a', `${++last}`]))),
-      () => asked.push(world.read()),
+      () => asked.push(fixture.submit(put(['a', `${++last}`]))),
+      () => asked.push(fixture.read()),
       () => {
         if (isHeld) disk.releaseSyncs()
         else disk.holdSyncs()
@@ -27,13 +27,13 @@ test('no request waits while too few replicas are in sync, and what was answered
       },
       () => {
         hasTooFew = !hasTooFew
-        world.publish(hasTooFew ? TOO_FEW : {})
+        fixture.publish(hasTooFew ? TOO_FEW : {})
       },
     ]
     for (let i = 0; i < STEPS; i++) {
       steps[random.below(steps.length)]!()
       if (random.below(2) === 0) continue
-      await world.settle()
+      await fixture.settle()
       if (!hasTooFew && isHeld) continue
       assert.ok(
         asked.every(({ outcome }) => outcome !== 'waiting'),
@@ -41,6 +41,6 @@ test('no request waits while too few replicas are in sync, and what was answered
       )
     }
     if (isHeld) disk.releaseSyncs()
-    await world.stop()
+    await fixture.stop()
   })
 })

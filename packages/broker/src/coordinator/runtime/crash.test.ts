@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import { CoordinatorWorld, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
+import { CoordinatorFixture, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { answer, step } from './state-machine.ts'
 
 const SEEDS = 60
@@ -48,7 +48,7 @@ class Run {
   readonly seed: number
   readonly random: Random
   readonly model = new Model()
-  readonly world: CoordinatorWorld
+  readonly fixture: CoordinatorFixture
   #life = 0
   #epoch = 0
 
@@ -56,13 +56,13 @@ class Run {
     this.seed = seed
     this.random = seededRandom(`run ${seed}`)
     const syncDelayMs = (random: Random) => random.below(8)
-    this.world = new CoordinatorWorld({ seed, syncDelayMs, codec: seed % 3 === 0 ? 'gzip' : 'none' })
+    this.fixture = new CoordinatorFixture({ seed, syncDelayMs, codec: seed % 3 === 0 ? 'gzip' : 'none' })
   }
 
   async begin(): Promise<void> {
     this.#life++
-    await this.world.restart({ leaderEpoch: this.#epoch })
-    this.model.loaded(textOf(this.world.machine()), this.seed)
+    await this.fixture.restart({ leaderEpoch: this.#epoch })
+    this.model.loaded(textOf(this.fixture.machine()), this.seed)
   }
 
   /** One to three records in one step, some of them tombstones; every state differs from all others by its count. */
@@ -72,7 +72,7 @@ class Run {
       const value = this.random.below(4) === 0 ? null : `${count}`
       return recordOf(`k${this.random.below(KEYS)}`, value)
     })
-    const submitted = this.world.coordinator.ask<number>('k', (_machine, ticket) =>
+    const submitted = this.fixture.coordinator.ask<number>('k', (_machine, ticket) =>
       step({ records: [...records, recordOf('count', `${count}`)], answers: [answer(ticket, count)] }),
     )
     // Refused while the machine loads: then it was not applied.
@@ -81,7 +81,7 @@ class Run {
   }
 
   read(): void {
-    const read = this.world.coordinator.read('k', ({ values }) => ({
+    const read = this.fixture.coordinator.read('k', ({ values }) => ({
       reply: Number(values.get('count') ?? 0),
       requiredHighWatermark: null,
     }))
@@ -89,30 +89,30 @@ class Run {
   }
 
   async crash(): Promise<void> {
-    this.world.disk.crash()
+    this.fixture.disk.crash()
     await this.begin()
   }
 
   async stop(): Promise<void> {
-    await this.world.stop()
+    await this.fixture.stop()
     await this.begin()
   }
 
   /** The lead goes on in the next epoch, or another broker may have had it in between. */
   async elect(): Promise<void> {
     this.#epoch += 1 + this.random.below(2)
-    this.world.publish({ leaderEpoch: this.#epoch })
+    this.fixture.publish({ leaderEpoch: this.#epoch })
     if (this.random.below(2) === 0) return
-    await this.world.loaded()
-    this.model.loaded(textOf(this.world.machine()), this.seed)
+    await this.fixture.loaded()
+    this.model.loaded(textOf(this.fixture.machine()), this.seed)
   }
 
   async act(): Promise<void> {
     const choice = this.random.below(100)
     if (choice < 50) this.write()
     else if (choice < 75) this.read()
-    else if (choice < 85) this.world.time.turn()
-    else if (choice < 94) await this.world.time.run(this.random.below(6))
+    else if (choice < 85) this.fixture.time.turn()
+    else if (choice < 94) await this.fixture.time.run(this.random.below(6))
     else if (choice < 96) await this.elect()
     else if (choice < 97) await this.stop()
     else await this.crash()
@@ -120,8 +120,8 @@ class Run {
 
   /** The machine that decides at the moment; an empty one while none is loaded. */
   #served(): { readonly values: ReadonlyMap<string, string> } & ToyMachine {
-    const [machine] = this.world.coordinator.machines()
-    return machine ?? this.world.makeMachine(0)
+    const [machine] = this.fixture.coordinator.machines()
+    return machine ?? this.fixture.makeMachine(0)
   }
 
   /** What an earlier life is told after its crash, nobody hears. */
@@ -155,11 +155,11 @@ test('acknowledged records survive a crash at any disk operation', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const run = new Run(seed)
     await run.begin()
-    run.world.disk.crashAtOperation(run.world.disk.operations + 1 + (seed % CRASH_POINTS))
+    run.fixture.disk.crashAtOperation(run.fixture.disk.operations + 1 + (seed % CRASH_POINTS))
     for (let act = 0; act < 60; act++) {
       if (run.random.below(2) === 0) run.write()
       else run.read()
-      if (run.random.below(3) === 0) await run.world.time.run(run.random.below(10))
+      if (run.random.below(3) === 0) await run.fixture.time.run(run.random.below(10))
     }
     await run.crash()
   })

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { CreateTopic } from '../../cluster/commands/controller-client.ts'
-import { oneBroker } from '../../testing/one-broker.ts'
+import { controllerFixture } from '../../testing/controller-fixture.ts'
 import { InternalTopic } from './internal-topic.ts'
 
 async function offsetsTopic(settings: { readonly [name: string]: string } = {}) {
-  const broker = await oneBroker({ settings })
+  const broker = await controllerFixture({ settings })
   const logger = new MemoryLogger()
   const commands: CreateTopic[] = []
   const controller: typeof broker.client = {

@@ -20,7 +20,7 @@ interface Logged {
 }
 
 /** A machine whose records are replicated at once, and a log from which the next one is loaded. */
-class World {
+class Fixture {
   readonly partitionCounts = new Map([[TOPIC, 2]])
   readonly log: Logged[] = []
   readonly timers = new Map<string, Step['timers'][number]>()
@@ -106,13 +106,13 @@ function idOf(partition: number) {
 }
 
 test('a written state is there after a fail-over', () => {
-  const world = new World()
-  world.initialize(1)
-  world.read(7)
-  world.write({ startOffset: 3, deliveryCompleteCount: 2, batches: [RELEASED, ACCEPTED] })
-  const before = world.read(7)
-  world.load()
-  assert.deepEqual(world.read(7), before)
+  const fixture = new Fixture()
+  fixture.initialize(1)
+  fixture.read(7)
+  fixture.write({ startOffset: 3, deliveryCompleteCount: 2, batches: [RELEASED, ACCEPTED] })
+  const before = fixture.read(7)
+  fixture.load()
+  assert.deepEqual(fixture.read(7), before)
   assert.deepEqual(before, {
     ...NO_STATE,
     ...{ snapshotEpoch: 0, stateEpoch: 1, leaderEpoch: 7, startOffset: 3, deliveryCompleteCount: 2 },
@@ -121,165 +121,165 @@ test('a written state is there after a fail-over', () => {
 })
 
 test('a leader that reads the state keeps the writes of earlier leaders out, also after a fail-over', () => {
-  const world = new World()
-  world.initialize(1)
-  world.read(7)
+  const fixture = new Fixture()
+  fixture.initialize(1)
+  fixture.read(7)
   for (const load of [false, true]) {
-    if (load) world.load()
-    assert.equal(world.write({ leaderEpoch: 6 }), 'FENCED_LEADER_EPOCH')
-    assert.equal(world.read(6), 'FENCED_LEADER_EPOCH')
-    assert.equal(world.write({ leaderEpoch: 7 }), null)
+    if (load) fixture.load()
+    assert.equal(fixture.write({ leaderEpoch: 6 }), 'FENCED_LEADER_EPOCH')
+    assert.equal(fixture.read(6), 'FENCED_LEADER_EPOCH')
+    assert.equal(fixture.write({ leaderEpoch: 7 }), null)
   }
 })
 
 test('after a new initialization the leader has to read the state again', () => {
-  const world = new World()
-  world.initialize(1)
-  world.read(7)
-  world.write({ startOffset: 3, batches: [RELEASED], stateEpoch: 1 })
-  assert.equal(world.initialize(2, 100), null)
-  assert.equal(world.write({ startOffset: 6, stateEpoch: 1 }), 'FENCED_STATE_EPOCH')
-  assert.equal(world.initialize(1), 'FENCED_STATE_EPOCH')
-  const { startOffset, stateEpoch, batches, deliveryCompleteCount } = world.read(7) as SharePartitionState
+  const fixture = new Fixture()
+  fixture.initialize(1)
+  fixture.read(7)
+  fixture.write({ startOffset: 3, batches: [RELEASED], stateEpoch: 1 })
+  assert.equal(fixture.initialize(2, 100), null)
+  assert.equal(fixture.write({ startOffset: 6, stateEpoch: 1 }), 'FENCED_STATE_EPOCH')
+  assert.equal(fixture.initialize(1), 'FENCED_STATE_EPOCH')
+  const { startOffset, stateEpoch, batches, deliveryCompleteCount } = fixture.read(7) as SharePartitionState
   assert.deepEqual([startOffset, stateEpoch, batches, deliveryCompleteCount], [100, 2, [], 0])
 })
 
 test('a late copy of the request that has made a state does not reset it', () => {
-  const world = new World()
-  world.initialize(1, -1)
-  world.write({ startOffset: 3, batches: [ACCEPTED] })
-  assert.equal(world.initialize(1, -1), null)
-  assert.equal((world.read(9) as SharePartitionState).startOffset, 3)
-  assert.equal(world.initialize(2, -1), null)
-  assert.equal((world.read(9) as SharePartitionState).startOffset, -1)
+  const fixture = new Fixture()
+  fixture.initialize(1, -1)
+  fixture.write({ startOffset: 3, batches: [ACCEPTED] })
+  assert.equal(fixture.initialize(1, -1), null)
+  assert.equal((fixture.read(9) as SharePartitionState).startOffset, 3)
+  assert.equal(fixture.initialize(2, -1), null)
+  assert.equal((fixture.read(9) as SharePartitionState).startOffset, -1)
 })
 
 test('a state that was never initialized can be neither read nor written, and its summary says that nothing is known', () => {
-  const world = new World()
-  assert.deepEqual([world.read(0), world.write({})], ['INVALID_REQUEST', 'INVALID_REQUEST'])
-  assert.equal(world.summary(), NO_STATE)
-  assert.equal(world.delete(), null)
-  assert.equal(world.log.length, 0)
+  const fixture = new Fixture()
+  assert.deepEqual([fixture.read(0), fixture.write({})], ['INVALID_REQUEST', 'INVALID_REQUEST'])
+  assert.equal(fixture.summary(), NO_STATE)
+  assert.equal(fixture.delete(), null)
+  assert.equal(fixture.log.length, 0)
 })
 
 test('requests for a partition that no topic has are refused', () => {
-  const world = new World()
+  const fixture = new Fixture()
   for (const [partition, error] of [
     [-1, 'INVALID_REQUEST'],
     [2, 'UNKNOWN_TOPIC_OR_PARTITION'],
   ] as const) {
     assert.deepEqual(
-      [world.initialize(1, 0, partition), world.summary(partition), world.delete(partition)],
+      [fixture.initialize(1, 0, partition), fixture.summary(partition), fixture.delete(partition)],
       [error, error, error],
     )
   }
 })
 
 test('requests with a negative epoch are refused', () => {
-  const world = new World()
-  world.initialize(1)
+  const fixture = new Fixture()
+  fixture.initialize(1)
   assert.deepEqual(
-    [world.initialize(-1), world.read(-1), world.write({ leaderEpoch: -1 }), world.write({ stateEpoch: -1 })],
+    [fixture.initialize(-1), fixture.read(-1), fixture.write({ leaderEpoch: -1 }), fixture.write({ stateEpoch: -1 })],
     ['INVALID_REQUEST', 'INVALID_REQUEST', 'INVALID_REQUEST', 'INVALID_REQUEST'],
   )
 })
 
 test('a batch of records that ends before it begins is refused', () => {
-  const world = new World()
-  world.initialize(1)
-  assert.equal(world.write({ batches: [{ ...RELEASED, firstOffset: 9 }] }), 'INVALID_REQUEST')
-  assert.equal(world.write({ batches: [{ ...RELEASED, firstOffset: -1 }] }), 'INVALID_REQUEST')
+  const fixture = new Fixture()
+  fixture.initialize(1)
+  assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: 9 }] }), 'INVALID_REQUEST')
+  assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: -1 }] }), 'INVALID_REQUEST')
 })
 
 test('records in front of the oldest snapshot that is needed are deleted', () => {
-  const world = new World()
-  world.initialize(1, 0)
-  for (let startOffset = 1; startOffset <= 4; startOffset++) world.write({ startOffset })
+  const fixture = new Fixture()
+  fixture.initialize(1, 0)
+  for (let startOffset = 1; startOffset <= 4; startOffset++) fixture.write({ startOffset })
   // The fourth write made a snapshot.
-  world.fire('old records')
-  assert.equal(world.log.length, 1)
-  world.load()
-  assert.equal((world.read(0) as SharePartitionState).startOffset, 4)
+  fixture.fire('old records')
+  assert.equal(fixture.log.length, 1)
+  fixture.load()
+  assert.equal((fixture.read(0) as SharePartitionState).startOffset, 4)
 })
 
 test('a share partition without writes does not keep the records of the others', () => {
-  const world = new World()
-  world.initialize(1, 50, 1)
-  world.initialize(1, 0)
-  for (let startOffset = 1; startOffset <= 20; startOffset++) world.write({ startOffset })
-  world.fire('cold snapshots')
-  world.fire('old records')
-  assert.equal(world.log.length, 2)
-  world.load()
-  assert.equal((world.summary(1) as SharePartitionState).startOffset, 50)
-  const { endOffset } = world
-  world.fire('cold snapshots')
-  assert.equal(world.endOffset, endOffset, 'nothing is written while there is nothing to delete')
+  const fixture = new Fixture()
+  fixture.initialize(1, 50, 1)
+  fixture.initialize(1, 0)
+  for (let startOffset = 1; startOffset <= 20; startOffset++) fixture.write({ startOffset })
+  fixture.fire('cold snapshots')
+  fixture.fire('old records')
+  assert.equal(fixture.log.length, 2)
+  fixture.load()
+  assert.equal((fixture.summary(1) as SharePartitionState).startOffset, 50)
+  const { endOffset } = fixture
+  fixture.fire('cold snapshots')
+  assert.equal(fixture.endOffset, endOffset, 'nothing is written while there is nothing to delete')
 })
 
 test('the states of a deleted topic are deleted, also if it was deleted while another broker took over', () => {
-  const world = new World()
-  world.initialize(1)
-  world.initialize(1, 5, 1)
-  world.partitionCounts.clear()
+  const fixture = new Fixture()
+  fixture.initialize(1)
+  fixture.initialize(1, 5, 1)
+  fixture.partitionCounts.clear()
   const topic = { id: TOPIC, name: 't' } as TopicImage
   const change = { before: emptyImage, image: emptyImage, topics: [{ name: 't', before: topic, after: undefined }] }
-  world.timers.clear()
-  world.run(world.machine.imageChanged({ ...change, topics: [] }))
-  assert.equal(world.timers.size, 0)
-  world.run(world.machine.imageChanged(change))
-  world.fire('deleted topics')
-  assert.equal(world.machine.size, 0)
-  world.log.length = 2
-  world.load()
-  assert.equal(world.machine.size, 2)
-  world.fire('deleted topics')
-  assert.equal(world.machine.size, 0)
-  world.fire('old records')
-  assert.equal(world.log.length, 0)
+  fixture.timers.clear()
+  fixture.run(fixture.machine.imageChanged({ ...change, topics: [] }))
+  assert.equal(fixture.timers.size, 0)
+  fixture.run(fixture.machine.imageChanged(change))
+  fixture.fire('deleted topics')
+  assert.equal(fixture.machine.size, 0)
+  fixture.log.length = 2
+  fixture.load()
+  assert.equal(fixture.machine.size, 2)
+  fixture.fire('deleted topics')
+  assert.equal(fixture.machine.size, 0)
+  fixture.fire('old records')
+  assert.equal(fixture.log.length, 0)
 })
 
 test('after any history, a machine that is loaded from the remaining log has the same states', async () => {
   await eachSeed({ file: import.meta.url, count: 200 }, (seed) => {
-    const world = new World()
+    const fixture = new Fixture()
     const random = seededRandom(seed)
     const epochs = [1, 1]
     const some = [
-      (partition: number) => world.initialize(++epochs[partition]!, random.below(9) - 1, partition),
-      (partition: number) => world.delete(partition),
-      (partition: number) => world.read(random.below(5), partition),
-      () => world.fire('cold snapshots'),
-      () => world.fire('old records'),
+      (partition: number) => fixture.initialize(++epochs[partition]!, random.below(9) - 1, partition),
+      (partition: number) => fixture.delete(partition),
+      (partition: number) => fixture.read(random.below(5), partition),
+      () => fixture.fire('cold snapshots'),
+      () => fixture.fire('old records'),
     ]
     for (let i = 0; i < 60; i++) {
       const partition = random.below(2)
       const firstOffset = random.below(30)
       const batch = { firstOffset, lastOffset: firstOffset + random.below(5), deliveryState: 2 * random.below(3) }
       const batches = [{ ...batch, deliveryCount: 1 + random.below(3) }]
-      if (random.below(2) === 0) world.write({ startOffset: random.below(10) - 1, batches }, partition)
+      if (random.below(2) === 0) fixture.write({ startOffset: random.below(10) - 1, batches }, partition)
       else some[random.below(some.length)]!(partition)
-      const before = [world.summary(0), world.summary(1)]
-      if (random.below(4) === 0) world.load()
-      assert.deepEqual([world.summary(0), world.summary(1)], before)
+      const before = [fixture.summary(0), fixture.summary(1)]
+      if (random.below(4) === 0) fixture.load()
+      assert.deepEqual([fixture.summary(0), fixture.summary(1)], before)
     }
   })
 })
 
 test('a state that no record could hold is stored in slices, and survives pruning and failovers', () => {
-  const world = new World()
-  world.initialize(1, 0)
+  const fixture = new Fixture()
+  fixture.initialize(1, 0)
   const [writes, runs] = [40, 5_000]
   for (let write = 0; write < writes; write++) {
     // Each write finishes records all over the partition.
     const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
-    world.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
-    assert.ok(world.log.every(({ record }) => record.value!.length < 600_000))
-    world.fire('old records')
-    if (write % 13 === 0) world.load()
+    fixture.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
+    assert.ok(fixture.log.every(({ record }) => record.value!.length < 600_000))
+    fixture.fire('old records')
+    if (write % 13 === 0) fixture.load()
   }
-  assert.ok(world.log.length < 20, 'Old records are deleted')
-  world.write({ startOffset: 0, batches: [{ ...RELEASED, firstOffset: 1, lastOffset: 2, deliveryCount: 3 }] })
-  world.load()
-  const { finished, batches } = world.summary() as SharePartitionState
+  assert.ok(fixture.log.length < 20, 'Old records are deleted')
+  fixture.write({ startOffset: 0, batches: [{ ...RELEASED, firstOffset: 1, lastOffset: 2, deliveryCount: 3 }] })
+  fixture.load()
+  const { finished, batches } = fixture.summary() as SharePartitionState
   assert.deepEqual([finished.size, batches.map(({ firstOffset }) => firstOffset)], [writes * runs, [2]])
 })

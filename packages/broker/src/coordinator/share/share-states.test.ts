@@ -8,7 +8,7 @@ import { ShareStates, type ShareStatesOptions } from './share-states.ts'
 const ID = { groupId: 'g', topicId: 'A'.repeat(22), partition: 1 }
 
 /** Broker 1 asks. `answers`: the outcomes of its questions, in their order. */
-function world(leaders: readonly (number | undefined)[], answers: readonly (ErrorName | Error)[]) {
+function fixture(leaders: readonly (number | undefined)[], answers: readonly (ErrorName | Error)[]) {
   const time = new FakeTime()
   const asked: string[] = []
   const [leadersLeft, answersLeft] = [[...leaders], [...answers]]
@@ -43,7 +43,7 @@ function world(leaders: readonly (number | undefined)[], answers: readonly (Erro
 }
 
 test('a coordinator that moves is asked again, wherever it is then', async () => {
-  const { time, asked, states } = world(
+  const { time, asked, states } = fixture(
     [undefined, 2, 3, 1],
     ['NOT_COORDINATOR', new Error('The connection was closed')],
   )
@@ -93,7 +93,7 @@ test('what a group asks in one turn goes in one request, and each partition has 
 })
 
 test('a refusal is final', async () => {
-  const { time, asked, states } = world([2], ['FENCED_STATE_EPOCH'])
+  const { time, asked, states } = fixture([2], ['FENCED_STATE_EPOCH'])
   const refused = assert.rejects(states.initialize(ID, { stateEpoch: 1, startOffset: 0 }), {
     error: 'FENCED_STATE_EPOCH',
   })
@@ -103,7 +103,7 @@ test('a refusal is final', async () => {
 })
 
 test('a question that no coordinator answers is given up, as are all when the broker stops', async () => {
-  const { time, states } = world([undefined], [])
+  const { time, states } = fixture([undefined], [])
   const givenUp = assert.rejects(states.delete(ID), { error: 'COORDINATOR_NOT_AVAILABLE' })
   await time.run(20_000)
   await givenUp

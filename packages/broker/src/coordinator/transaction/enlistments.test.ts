@@ -9,7 +9,7 @@ const QUESTION = { transactionalId: 'a', producerId: 9, epoch: 1, topic: 't', in
 /** Only its promise reactions matter here. */
 const time = new FakeTime()
 
-function world() {
+function fixture() {
   const requests: EnlistmentRequest[] = []
   const answers: PromiseWithResolvers<EnlistmentResponse>[] = []
   const enlistments = new Enlistments({
@@ -44,7 +44,7 @@ function world() {
 }
 
 test('questions of one turn go in one request, and each gets the answer for its partition', async () => {
-  const { enlistments, rows, answerFirst } = world()
+  const { enlistments, rows, answerFirst } = fixture()
   const asked = [enlistments.ask(QUESTION), enlistments.ask({ ...QUESTION, index: 1 }), enlistments.ask(QUESTION)]
   const other = enlistments.ask({ ...QUESTION, transactionalId: 'b' })
   await time.settle()
@@ -54,7 +54,7 @@ test('questions of one turn go in one request, and each gets the answer for its 
 })
 
 test('a producer does not wait for the answer of another, and a request has each transaction once', async () => {
-  const { enlistments, rows, answers, answerFirst } = world()
+  const { enlistments, rows, answers, answerFirst } = fixture()
   const first = enlistments.ask(QUESTION)
   await time.settle()
   const later = [enlistments.ask(QUESTION), enlistments.ask({ ...QUESTION, epoch: 2 })]
@@ -72,7 +72,7 @@ test('a producer does not wait for the answer of another, and a request has each
 })
 
 test('while ten requests are under way further questions wait, and go together', async () => {
-  const { enlistments, rows, answerFirst } = world()
+  const { enlistments, rows, answerFirst } = fixture()
   for (let i = 0; i < 10; i++) {
     void enlistments.ask({ ...QUESTION, transactionalId: `under way ${i}` })
     await time.settle()
@@ -88,7 +88,7 @@ test('while ten requests are under way further questions wait, and go together',
 })
 
 test('without a coordinator, and without an answer, a producer is told to try again', async () => {
-  const { enlistments, answers } = world()
+  const { enlistments, answers } = fixture()
   assert.equal(await enlistments.ask({ ...QUESTION, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
   const asked = enlistments.ask(QUESTION)
   await time.settle()

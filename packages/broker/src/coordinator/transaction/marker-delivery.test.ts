@@ -32,7 +32,7 @@ function ended(transactionalId: string, partitions: Record<string, number[]>, ep
   }
 }
 
-function world(topics: Record<string, number[]>) {
+function fixture(topics: Record<string, number[]>) {
   const time = new FakeTime()
   const state = {
     image: imageOf(topics),
@@ -81,7 +81,7 @@ function world(topics: Record<string, number[]>) {
 }
 
 test('each leader gets the markers of its partitions, and the transaction is over when all have answered', async () => {
-  const { time, state, deliver } = world({ t: [1, 2], u: [1] })
+  const { time, state, deliver } = fixture({ t: [1, 2], u: [1] })
   const transaction = ended('a', { t: [0, 1], u: [0] })
   deliver(transaction)
   deliver(transaction)
@@ -91,7 +91,7 @@ test('each leader gets the markers of its partitions, and the transaction is ove
 })
 
 test('a transaction does not wait for the markers of another, unless ten requests are under way', async () => {
-  const { time, state, deliver } = world({ t: [1] })
+  const { time, state, deliver } = fixture({ t: [1] })
   const ids = Array.from({ length: 12 }, (_, i) => `id ${i}`)
   for (const id of ids) {
     deliver(ended(id, { t: [0] }))
@@ -105,7 +105,7 @@ test('a transaction does not wait for the markers of another, unless ten request
 })
 
 test('a partition whose leader has moved, has died or is not elected gets its marker from the next leader', async () => {
-  const { time, state, deliver } = world({ t: [1, -1, 2] })
+  const { time, state, deliver } = fixture({ t: [1, -1, 2] })
   state.errors.set('t-0', 'NOT_LEADER_OR_FOLLOWER')
   state.down.add(2)
   deliver(ended('a', { t: [0, 1, 2] }))
@@ -119,7 +119,7 @@ test('a partition whose leader has moved, has died or is not elected gets its ma
 })
 
 test('partitions that are gone, or know a later transaction of the producer, hold nothing up', async () => {
-  const { time, state, deliver } = world({ t: [1] })
+  const { time, state, deliver } = fixture({ t: [1] })
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
   deliver(ended('a', { t: [0, 7], gone: [0] }))
   deliver(ended('b', { gone: [0] }))
@@ -128,7 +128,7 @@ test('partitions that are gone, or know a later transaction of the producer, hol
 })
 
 test('a coordinator that was replaced leaves the transaction to the next one', async () => {
-  const { time, state, deliver } = world({ t: [1, 1] })
+  const { time, state, deliver } = fixture({ t: [1, 1] })
   state.errors.set('t-1', 'TRANSACTION_COORDINATOR_FENCED')
   deliver(ended('a', { t: [0, 1] }))
   await time.run(1_000)
@@ -136,7 +136,7 @@ test('a coordinator that was replaced leaves the transaction to the next one', a
 })
 
 test('a coordinator that was replaced does not wait for partitions that are away', async () => {
-  const { time, state, deliver, delivery } = world({ t: [-1] })
+  const { time, state, deliver, delivery } = fixture({ t: [-1] })
   deliver(ended('a', { t: [0] }))
   await time.run(1_000)
   assert.notEqual(delivery.leftOf('a'), null)
@@ -146,7 +146,7 @@ test('a coordinator that was replaced does not wait for partitions that are away
 })
 
 test('the partitions where the next transaction is open are reported with the last marker', async () => {
-  const { time, state, deliver } = world({ t: [1, -1] })
+  const { time, state, deliver } = fixture({ t: [1, -1] })
   state.next.add('t-0')
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
   deliver(ended('a', { t: [0, 1] }))
@@ -158,7 +158,7 @@ test('the partitions where the next transaction is open are reported with the la
 })
 
 test('a request can wait for markers, though not for long', async () => {
-  const { time, state, deliver, delivery } = world({ t: [1, -1] })
+  const { time, state, deliver, delivery } = fixture({ t: [1, -1] })
   const over: string[] = []
   const waitFor = (id: string) => void delivery.delivered(id, 20).then((isOver) => over.push(`${id} ${isOver}`))
   deliver(ended('a', { t: [0] }))
@@ -173,7 +173,7 @@ test('a request can wait for markers, though not for long', async () => {
 })
 
 test('operators see which partitions of an ended transaction still wait for their marker', async () => {
-  const { time, deliver, delivery } = world({ t: [1, -1], u: [1] })
+  const { time, deliver, delivery } = fixture({ t: [1, -1], u: [1] })
   deliver(ended('a', { t: [0, 1], u: [0] }))
   await time.run(5)
   assert.deepEqual(delivery.leftOf('a'), new Map([['t', new Set([1])]]))

@@ -10,7 +10,7 @@ import { OpenSegments, TailBudget } from '@ottla/storage'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import { Partitions } from '../../partition/partitions.ts'
 import { LogDirectory } from '../../partition/storage/log-directories.ts'
-import { brokerConfig } from '../../testing/memory-broker.ts'
+import { brokerConfig } from '../../testing/broker-fixture.ts'
 import { noCluster } from '../../testing/no-cluster.ts'
 import type { MarkersRequest, MarkersResponse } from './marker-delivery.ts'
 import { TRANSACTION_TOPIC, TransactionCoordinator } from './transaction-coordinator.ts'
@@ -24,7 +24,7 @@ function topic(id: string, name: string, leader: number): TopicImage {
 }
 
 /** A coordinator with one partition. Broker 2 leads the topic `t`, and answers to markers when the test lets it. */
-async function world({ probes }: WithProbes = {}) {
+async function fixture({ probes }: WithProbes = {}) {
   const time = new FakeTime({ wallMs: 1_700_000_000_000 })
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
   const logger = new MemoryLogger()
@@ -81,7 +81,7 @@ async function world({ probes }: WithProbes = {}) {
 }
 
 test('a transaction is complete once its markers are written, although the disk cannot store that', async () => {
-  const { time, disk, coordinator, answers, done, stateOf } = await world()
+  const { time, disk, coordinator, answers, done, stateOf } = await fixture()
   const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
   const request = { transactionalId: ID, ...identity, version: 0 } as const
   await done(coordinator.addPartitions({ ...request, partitions: new Map([['t', new Set([0])]]) }))
@@ -98,7 +98,7 @@ test('a transaction is complete once its markers are written, although the disk 
 })
 
 test('a new producer that meets the markers of the last transaction waits for them, and fences the producer before', async () => {
-  const { time, coordinator, answers, done } = await world()
+  const { time, coordinator, answers, done } = await fixture()
   const asked = { transactionalId: ID, timeoutMs: 60_000, expected: null }
   const old = { transactionalId: ID, ...(await done(coordinator.initProducerId(asked))), version: 2 } as const
   await done(coordinator.addPartitions({ ...old, partitions: new Map([['t', new Set([0])]]) }))
@@ -118,7 +118,7 @@ test('the last marker completes a transaction while the coordinator rejects the 
     knob: () => undefined,
     buggify: (name) => isRejecting && name === 'coordinator.not-coordinator',
   }
-  const { time, coordinator, answers, done, stateOf } = await world({ probes })
+  const { time, coordinator, answers, done, stateOf } = await fixture({ probes })
   const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
   const request = { transactionalId: ID, ...identity, version: 0 } as const
   await done(coordinator.addPartitions({ ...request, partitions: new Map([['t', new Set([0])]]) }))

@@ -16,7 +16,7 @@ import { TransactionMachine } from './transaction-machine.ts'
 const SETTINGS = { finalized: 2, timeoutCheckMs: 10_000, expiryCheckMs: 3_600_000, expirationMs: 1_000_000 } as const
 
 /** A machine whose records are replicated at once, and a log from which the next one is loaded. */
-class World {
+class Fixture {
   readonly prepared: Transaction[] = []
   readonly log: Step['records'][number][] = []
   readonly timers = new Map<string, Step['timers'][number]>()
@@ -92,195 +92,197 @@ class World {
 }
 
 test('a transaction is begun, ended, marked and complete, and the next one has the next epoch', () => {
-  const world = new World()
-  assert.equal(world.init(), 'needs producer id')
-  assert.deepEqual(world.init(9), { producerId: 9, epoch: 0 })
-  assert.equal(world.add(0), null)
-  assert.deepEqual(world.end(0), { producerId: 9, epoch: 1 })
-  assert.equal(world.state, 'PrepareCommit 1')
-  assert.equal(world.add(1), 'markers under way')
-  assert.deepEqual([...world.prepared[0]!.partitions], [['t', new Set([0])]])
-  world.markersWritten()
-  assert.equal(world.state, 'CompleteCommit 1')
-  world.fire('prepared app')
-  assert.deepEqual(world.prepared, [])
-  assert.equal(world.add(1), null)
+  const fixture = new Fixture()
+  assert.equal(fixture.init(), 'needs producer id')
+  assert.deepEqual(fixture.init(9), { producerId: 9, epoch: 0 })
+  assert.equal(fixture.add(0), null)
+  assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
+  assert.equal(fixture.state, 'PrepareCommit 1')
+  assert.equal(fixture.add(1), 'markers under way')
+  assert.deepEqual([...fixture.prepared[0]!.partitions], [['t', new Set([0])]])
+  fixture.markersWritten()
+  assert.equal(fixture.state, 'CompleteCommit 1')
+  fixture.fire('prepared app')
+  assert.deepEqual(fixture.prepared, [])
+  assert.equal(fixture.add(1), null)
 })
 
 test('the record of a complete transaction is left out if the next one has written its own', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  world.markersWritten()
-  world.add(1)
-  world.fire('prepared app')
-  world.failOver()
-  assert.deepEqual([world.state, world.log.length], ['Ongoing 1', 4])
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  fixture.markersWritten()
+  fixture.add(1)
+  fixture.fire('prepared app')
+  fixture.failOver()
+  assert.deepEqual([fixture.state, fixture.log.length], ['Ongoing 1', 4])
 })
 
 test('a transaction that an earlier release began without a record is stored, and can be committed', () => {
-  const world = new World()
+  const fixture = new Fixture()
   const openAt = new Map([['t', new Set([0])]])
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  assert.equal(world.end(1), 'CONCURRENT_TRANSACTIONS')
-  world.markersWritten(openAt)
-  world.failOver()
-  assert.equal(world.state, 'Ongoing 1')
-  assert.deepEqual(world.end(1), { producerId: 9, epoch: 2 })
-  assert.deepEqual(world.prepared[0]!.partitions, openAt)
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  assert.equal(fixture.end(1), 'CONCURRENT_TRANSACTIONS')
+  fixture.markersWritten(openAt)
+  fixture.failOver()
+  assert.equal(fixture.state, 'Ongoing 1')
+  assert.deepEqual(fixture.end(1), { producerId: 9, epoch: 2 })
+  assert.deepEqual(fixture.prepared[0]!.partitions, openAt)
 })
 
 test('a transaction that an earlier release decided to abort gets markers, whatever the partitions report', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  world.log.push(transactionRecord({ ...world.prepared[0]!, nextProducerId: 10 }, 2))
-  world.failOver()
-  world.markersWritten()
-  assert.deepEqual([world.state, world.prepared[0]!.partitions], ['PrepareAbort 2', new Map([['t', new Set([0])]])])
-  world.markersWritten()
-  assert.equal(world.end(1), 'PRODUCER_FENCED')
-  assert.deepEqual(world.end(1, 'abort'), { producerId: 9, epoch: 2 })
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  fixture.log.push(transactionRecord({ ...fixture.prepared[0]!, nextProducerId: 10 }, 2))
+  fixture.failOver()
+  fixture.markersWritten()
+  assert.deepEqual([fixture.state, fixture.prepared[0]!.partitions], ['PrepareAbort 2', new Map([['t', new Set([0])]])])
+  fixture.markersWritten()
+  assert.equal(fixture.end(1), 'PRODUCER_FENCED')
+  assert.deepEqual(fixture.end(1, 'abort'), { producerId: 9, epoch: 2 })
 })
 
 test('a producer whose epochs are used up gets its new id once the markers are written', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  world.log.push(transactionRecord({ ...world.prepared[0]!, epoch: EPOCH_MAX + 1, nextProducerId: 10 }, 2))
-  world.failOver()
-  world.markersWritten()
-  assert.deepEqual([world.state, world.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  fixture.log.push(transactionRecord({ ...fixture.prepared[0]!, epoch: EPOCH_MAX + 1, nextProducerId: 10 }, 2))
+  fixture.failOver()
+  fixture.markersWritten()
+  assert.deepEqual([fixture.state, fixture.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
 })
 
 test('a state that is loaded again waits for its own markers', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  const [first] = world.prepared
-  world.failOver()
-  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 0))
-  assert.equal(world.state, 'PrepareCommit 1')
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  const [first] = fixture.prepared
+  fixture.failOver()
+  fixture.run(fixture.machine.markersWritten(first!, NO_PARTITIONS, 0))
+  assert.equal(fixture.state, 'PrepareCommit 1')
 })
 
 test('nobody has the epoch that fenced a producer whose epochs were used up', () => {
-  const world = new World()
-  world.run(world.machine.loaded())
-  world.init(9)
-  world.machine.apply(transactionRecord({ ...world.machine.transactions.get('app')!, epoch: EPOCH_MAX }, 2))
-  world.add(EPOCH_MAX)
-  world.nowMs = 60_001
-  world.fire('timed out')
-  world.markersWritten()
+  const fixture = new Fixture()
+  fixture.run(fixture.machine.loaded())
+  fixture.init(9)
+  fixture.machine.apply(transactionRecord({ ...fixture.machine.transactions.get('app')!, epoch: EPOCH_MAX }, 2))
+  fixture.add(EPOCH_MAX)
+  fixture.nowMs = 60_001
+  fixture.fire('timed out')
+  fixture.markersWritten()
   const epoch = EPOCH_MAX + 1
-  assert.equal(world.state, `CompleteAbort ${epoch}`)
-  assert.deepEqual([world.add(epoch), world.end(epoch, 'abort')], ['PRODUCER_FENCED', 'PRODUCER_FENCED'])
+  assert.equal(fixture.state, `CompleteAbort ${epoch}`)
+  assert.deepEqual([fixture.add(epoch), fixture.end(epoch, 'abort')], ['PRODUCER_FENCED', 'PRODUCER_FENCED'])
 })
 
 test('a coordinator that takes over has the markers of a prepared transaction written, and knows repeated requests', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  world.failOver()
-  assert.equal(world.prepared.length, 1)
-  world.markersWritten()
-  assert.deepEqual(world.end(0), { producerId: 9, epoch: 1 })
-  world.fire('prepared app')
-  world.failOver()
-  assert.deepEqual([world.prepared.length, world.state], [0, 'CompleteCommit 1'])
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  fixture.failOver()
+  assert.equal(fixture.prepared.length, 1)
+  fixture.markersWritten()
+  assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
+  fixture.fire('prepared app')
+  fixture.failOver()
+  assert.deepEqual([fixture.prepared.length, fixture.state], [0, 'CompleteCommit 1'])
 })
 
 test('a producer whose answer was lost repeats its request after the data of Apache Kafka has moved here', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  world.markersWritten()
-  const stored = { ...world.machine.transactions.get('app')!, previousProducerId: -1, lastEpoch: -1 }
-  world.log.push(transactionRecord(stored, 2))
-  world.failOver()
-  assert.deepEqual(world.end(0), { producerId: 9, epoch: 1 })
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  fixture.markersWritten()
+  const stored = { ...fixture.machine.transactions.get('app')!, previousProducerId: -1, lastEpoch: -1 }
+  fixture.log.push(transactionRecord(stored, 2))
+  fixture.failOver()
+  assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
 })
 
 test('late news of markers does not complete a later transaction', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0)
-  world.end(0)
-  const [first] = world.prepared
-  world.markersWritten()
-  world.add(1)
-  world.end(1)
-  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 0))
-  assert.equal(world.state, 'PrepareCommit 2')
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0)
+  fixture.end(0)
+  const [first] = fixture.prepared
+  fixture.markersWritten()
+  fixture.add(1)
+  fixture.end(1)
+  fixture.run(fixture.machine.markersWritten(first!, NO_PARTITIONS, 0))
+  assert.equal(fixture.state, 'PrepareCommit 2')
 })
 
 test('late news of markers does not complete a later transaction that has the same epoch', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0, 1)
-  world.end(0, 'commit', 1)
-  const [first] = world.prepared
-  world.markersWritten()
-  world.nowMs = 1
-  world.add(0, 1)
-  world.end(0, 'abort', 1)
-  world.run(world.machine.markersWritten(first!, NO_PARTITIONS, 1))
-  assert.equal(world.state, 'PrepareAbort 0')
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0, 1)
+  fixture.end(0, 'commit', 1)
+  const [first] = fixture.prepared
+  fixture.markersWritten()
+  fixture.nowMs = 1
+  fixture.add(0, 1)
+  fixture.end(0, 'abort', 1)
+  fixture.run(fixture.machine.markersWritten(first!, NO_PARTITIONS, 1))
+  assert.equal(fixture.state, 'PrepareAbort 0')
 })
 
 test('the markers of a complete transaction are not written again: they would end the next one', () => {
-  const world = new World()
-  world.init(9)
-  world.add(0, 1)
-  world.end(0, 'commit', 1)
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.add(0, 1)
+  fixture.end(0, 'commit', 1)
   // Its answers wait for the replicas, and come when the transaction is complete.
-  const late = world.timers.get('prepared app')!.fire(0)
-  world.markersWritten()
-  world.nowMs = 1
-  world.add(0, 1)
-  world.run(late)
-  assert.deepEqual(world.prepared, [])
+  const late = fixture.timers.get('prepared app')!.fire(0)
+  fixture.markersWritten()
+  fixture.nowMs = 1
+  fixture.add(0, 1)
+  fixture.run(late)
+  assert.deepEqual(fixture.prepared, [])
 })
 
 test('a transaction whose time is over is aborted, and its producer is fenced until it has heard of it', () => {
-  const world = new World()
-  world.run(world.machine.loaded())
-  world.init(9)
-  world.add(0)
-  world.nowMs = 60_000
-  world.fire('timed out')
-  assert.equal(world.state, 'Ongoing 0')
-  world.nowMs = 60_001
-  world.fire('timed out')
-  assert.equal(world.state, 'PrepareAbort 1')
-  world.markersWritten()
-  assert.equal(world.end(0, 'commit'), 'PRODUCER_FENCED')
-  assert.deepEqual(world.end(0, 'abort'), { producerId: 9, epoch: 1 })
+  const fixture = new Fixture()
+  fixture.run(fixture.machine.loaded())
+  fixture.init(9)
+  fixture.add(0)
+  fixture.nowMs = 60_000
+  fixture.fire('timed out')
+  assert.equal(fixture.state, 'Ongoing 0')
+  fixture.nowMs = 60_001
+  fixture.fire('timed out')
+  assert.equal(fixture.state, 'PrepareAbort 1')
+  fixture.markersWritten()
+  assert.equal(fixture.end(0, 'commit'), 'PRODUCER_FENCED')
+  assert.deepEqual(fixture.end(0, 'abort'), { producerId: 9, epoch: 1 })
 })
 
 test('once a new producer has asked for its epoch no earlier producer is obeyed, whatever it tries', async () => {
   await eachSeed({ file: import.meta.url, count: 200 }, (seed) => {
     const random = seededRandom(seed)
-    const world = new World()
-    world.run(world.machine.loaded())
+    const fixture = new Fixture()
+    fixture.run(fixture.machine.loaded())
     // The epoch that each producer was given last; null while it still asks for its first one.
     const epochs: (number | null)[] = [null]
     let newest = 0
-    const epoch = () => world.machine.transactions.get('app')?.epoch
+    const epoch = () => fixture.machine.transactions.get('app')?.epoch
     const ask = (producer: number): unknown => {
       const own = epochs[producer]!
-      if (own === null) return world.init(9)
+      if (own === null) return fixture.init(9)
       const kind = random.below(4)
-      if (kind === 0) return world.add(own)
-      return kind === 1 ? world.init(9, { producerId: 9, epoch: own }) : world.end(own, kind === 2 ? 'commit' : 'abort')
+      if (kind === 0) return fixture.add(own)
+      return kind === 1
+        ? fixture.init(9, { producerId: 9, epoch: own })
+        : fixture.end(own, kind === 2 ? 'commit' : 'abort')
     }
     const act = (): void => {
       const producer = random.below(epochs.length + (random.below(4) === 0 ? 1 : 0))
@@ -294,80 +296,80 @@ test('once a new producer has asked for its epoch no earlier producer is obeyed,
     }
     for (let step = 0; step < 60; step++) {
       const what = random.below(12)
-      if (what === 0) world.failOver()
+      if (what === 0) fixture.failOver()
       else if (what === 1) {
-        world.nowMs += 60_001
-        world.fire('timed out')
-      } else if (what < 5) world.markersWritten()
+        fixture.nowMs += 60_001
+        fixture.fire('timed out')
+      } else if (what < 5) fixture.markersWritten()
       else act()
     }
   })
 })
 
 test('an abort in which nothing was written needs no markers', () => {
-  const world = new World()
-  world.init(9)
-  assert.deepEqual(world.end(0, 'abort'), { producerId: 9, epoch: 1 })
-  assert.deepEqual([world.state, world.prepared.length], ['CompleteAbort 1', 0])
+  const fixture = new Fixture()
+  fixture.init(9)
+  assert.deepEqual(fixture.end(0, 'abort'), { producerId: 9, epoch: 1 })
+  assert.deepEqual([fixture.state, fixture.prepared.length], ['CompleteAbort 1', 0])
 })
 
 test('an id that nobody has used for long is removed, one with an open transaction is not', () => {
-  const world = new World()
-  world.run(world.machine.loaded())
-  world.init(9)
-  world.add(0)
-  world.nowMs = SETTINGS.expirationMs + 1
-  world.fire('expired')
-  assert.equal(world.machine.transactions.size, 1)
-  world.end(0)
-  world.markersWritten()
-  world.nowMs *= 3
-  world.fire('expired')
-  assert.equal(world.machine.transactions.size, 0)
-  world.failOver()
-  assert.equal(world.machine.transactions.size, 0)
+  const fixture = new Fixture()
+  fixture.run(fixture.machine.loaded())
+  fixture.init(9)
+  fixture.add(0)
+  fixture.nowMs = SETTINGS.expirationMs + 1
+  fixture.fire('expired')
+  assert.equal(fixture.machine.transactions.size, 1)
+  fixture.end(0)
+  fixture.markersWritten()
+  fixture.nowMs *= 3
+  fixture.fire('expired')
+  assert.equal(fixture.machine.transactions.size, 0)
+  fixture.failOver()
+  assert.equal(fixture.machine.transactions.size, 0)
 })
 
 test('the record of an id says all that the coordinator knows of it', () => {
-  const world = new World()
-  world.init(9)
-  world.init()
-  world.add(1)
-  const before = world.machine.transactions.get('app')
-  world.failOver()
-  assert.deepEqual(world.machine.transactions.get('app'), before)
+  const fixture = new Fixture()
+  fixture.init(9)
+  fixture.init()
+  fixture.add(1)
+  const before = fixture.machine.transactions.get('app')
+  fixture.failOver()
+  assert.deepEqual(fixture.machine.transactions.get('app'), before)
 })
 
 test('transactions that time out together are aborted in steps that fit into a batch each', () => {
-  const world = new World()
-  world.init(9)
-  const { transactions } = world.machine
+  const fixture = new Fixture()
+  fixture.init(9)
+  const { transactions } = fixture.machine
   const partitions = new Map(Array.from({ length: 40 }, (_, i) => [`${i}`.padStart(249, 't'), new Set([0])]))
   const ids = Array.from({ length: 200 }, (_, i) => `app ${i}`)
   for (const transactionalId of ids) {
     const open: Transaction = { ...transactions.get('app')!, transactionalId, partitions, state: 'Ongoing', startMs: 0 }
-    world.machine.apply(transactionRecord(open, 2))
+    fixture.machine.apply(transactionRecord(open, 2))
   }
-  world.run(world.machine.loaded())
-  world.nowMs = 60_001
+  fixture.run(fixture.machine.loaded())
+  fixture.nowMs = 60_001
   do {
-    const before = world.log.length
-    world.fire('timed out')
-    const bytes = world.log.slice(before).reduce((sum, { key, value }) => sum + key.length + value!.length, 0)
+    const before = fixture.log.length
+    fixture.fire('timed out')
+    const bytes = fixture.log.slice(before).reduce((sum, { key, value }) => sum + key.length + value!.length, 0)
     assert.ok(bytes > 0 && bytes < 1_000_000, `${bytes} bytes in a step`)
-  } while (world.timers.get('timed out')!.afterMs === 0)
+  } while (fixture.timers.get('timed out')!.afterMs === 0)
   assert.ok(ids.every((id) => transactions.get(id)!.state === 'PrepareAbort'))
 })
 
 test('a transaction times out although the clock was set back by an hour', () => {
-  const world = new World()
-  world.nowMs = 3_600_000
-  world.init(9)
-  world.add(0)
-  world.run(world.machine.loaded())
-  world.nowMs = 1_000
-  world.fire('timed out')
-  world.nowMs = 61_001
-  world.fire('timed out')
-  assert.equal(world.machine.transactions.get('app')!.state, 'PrepareAbort')
+  const fixture = new Fixture()
+  fixture.nowMs = 3_600_000
+  fixture.init(9)
+  fixture.add(0)
+  fixture.run(fixture.machine.loaded())
+  fixture.nowMs = 1_000
+  fixture.fire('timed out')
+  fixture.nowMs = 61_001
+  fixture.fire('timed out')
+  assert.equal(fixture.machine.transactions.get('app')!.state, 'PrepareAbort')
 })

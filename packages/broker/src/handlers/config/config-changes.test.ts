@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { call, type Denied, errorsOf } from '../../testing/admin-fixture.ts'
-import { type OneBroker, oneBroker } from '../../testing/one-broker.ts'
+import { type ControllerFixture, controllerFixture } from '../../testing/controller-fixture.ts'
 import { alterConfigs } from '../33-alter-configs.ts'
 import { incrementalAlterConfigs } from '../44-incremental-alter-configs.ts'
 
-async function withTopic(): Promise<OneBroker> {
-  const broker = await oneBroker()
+async function withTopic(): Promise<ControllerFixture> {
+  const broker = await controllerFixture()
   const configs = [{ name: 'segment.ms', value: '9' }]
   await broker.client.createTopics([{ name: 'a', partitionCount: 1, replicationFactor: 1, assignments: [], configs }], {
     validateOnly: false,
@@ -30,21 +30,21 @@ interface Options {
   readonly logger?: MemoryLogger
 }
 
-async function change(broker: OneBroker, resources: ReturnType<typeof resource>[], options: Options = {}) {
+async function change(broker: ControllerFixture, resources: ReturnType<typeof resource>[], options: Options = {}) {
   const { version = 1, denied = [], validateOnly = false, logger = new MemoryLogger() } = options
   const handler = incrementalAlterConfigs({ brokerId: 1, controllerAs: () => broker.client, logger })
   const request = { resources, validateOnly }
   return errorsOf((await call(handler, { version, request, denied })).responses)
 }
 
-async function replace(broker: OneBroker, resources: ReturnType<typeof resource>[], options: Options = {}) {
+async function replace(broker: ControllerFixture, resources: ReturnType<typeof resource>[], options: Options = {}) {
   const { version = 2, denied = [], validateOnly = false } = options
   const handler = alterConfigs({ brokerId: 1, controllerAs: () => broker.client, logger: new MemoryLogger() })
   const request = { resources, validateOnly }
   return errorsOf((await call(handler, { version, request, denied })).responses)
 }
 
-const configs = (broker: OneBroker) => Object.fromEntries(broker.image().topicsByName.get('a')!.configs)
+const configs = (broker: ControllerFixture) => Object.fromEntries(broker.image().topicsByName.get('a')!.configs)
 
 for (const version of [0, 1]) {
   test(`IncrementalAlterConfigs version ${version} changes only what is named`, async () => {
@@ -103,7 +103,7 @@ test('changes of read-only settings are refused', async () => {
 })
 
 test('a value with which a broker would not start cannot be set while it runs', async () => {
-  await using broker = await oneBroker()
+  await using broker = await controllerFixture()
   const refused = ['log.retention.ms=0', 'max.connections=0', 'max.connections.per.ip=0', 'log.roll.ms=0']
   for (const setting of refused) {
     const [name, value] = setting.split('=') as [string, string]
@@ -117,7 +117,7 @@ test('a value with which a broker would not start cannot be set while it runs', 
 })
 
 test('a limit of 0 for all brokers needs exceptions that all of them know', async () => {
-  await using broker = await oneBroker({ settings: { 'max.connections.per.ip.overrides': '10.0.0.1:5' } })
+  await using broker = await controllerFixture({ settings: { 'max.connections.per.ip.overrides': '10.0.0.1:5' } })
   const limit = ['max.connections.per.ip', '0'] as const
   assert.deepEqual(await change(broker, [resource(4, '', limit)]), ['INVALID_REQUEST'])
   const named = ['max.connections.per.ip.overrides', 'a.host:5'] as const

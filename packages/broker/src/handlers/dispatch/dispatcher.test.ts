@@ -18,7 +18,7 @@ import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { RenewDelegationToken } from '@ottla/protocol/apis/39-renew-delegation-token.ts'
 import { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { allowAll } from '../../security/authorizer.ts'
-import { fetchRequest, StillWorld } from '../../testing/broker-fixture.ts'
+import { BrokerFixture, fetchRequest } from '../../testing/broker-fixture.ts'
 import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
@@ -31,7 +31,7 @@ import { LINES_MAX } from './limited-lines.ts'
 const APIS = await loadedApis()
 
 /** What a broker serves, with handlers that do as the test says. */
-function fixture(
+function dispatcherWith(
   handle: () => Handled<ResponseInputOf<AnyApi>>,
   options: Partial<ConstructorParameters<typeof RequestDispatcher>[0]> = {},
 ) {
@@ -101,7 +101,7 @@ test('request_percentage counts the encoding of a reply, and what the connection
     return []
   }
   const reply = Object.defineProperty({}, 'responses', { get: slow, enumerable: true })
-  const { client, call } = fixture(() => reply, { clock, quotas })
+  const { client, call } = dispatcherWith(() => reply, { clock, quotas })
   client.uncountedMs = 50
   // One percent of ten seconds is 100 ms.
   assert.equal((await call(Fetch, 12, fetchRequest())).throttleTimeMs, 1000)
@@ -110,7 +110,7 @@ test('request_percentage counts the encoding of a reply, and what the connection
 
 test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every version of every API, and logged once', async () => {
   for (const late of [false, true]) {
-    const failing = () => fixture(() => (late ? Promise.reject(new Error('late')) : never()))
+    const failing = () => dispatcherWith(() => (late ? Promise.reject(new Error('late')) : never()))
     for (const { api, versions } of failing().served) {
       const { logger, call } = failing()
       for (let version = versions[0]; version <= versions[1]; version++) {
@@ -129,13 +129,13 @@ test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every versi
 })
 
 test('a client that sends the same wrong request again and again does not fill the disk with errors', async () => {
-  const { logger, call } = fixture(never)
+  const { logger, call } = dispatcherWith(never)
   for (let i = 0; i < LINES_MAX + 5; i++) await call(Fetch, 12, fetchRequest())
   assert.equal(logger.lines.length, LINES_MAX)
 })
 
 test('a handler’s protocol error is sent to the client and logged in one line', async () => {
-  const { logger, served, call } = fixture(() => {
+  const { logger, served, call } = dispatcherWith(() => {
     throw new ProtocolError('NOT_CONTROLLER')
   })
   for (const { api, versions } of served) {
@@ -154,14 +154,14 @@ const ORDINARY = new Set([
 ])
 
 test('failures are counted, per API', async () => {
-  const { requests, call } = fixture(never)
+  const { requests, call } = dispatcherWith(never)
   await call(Fetch, 12, fetchRequest())
   const counters = requests.counters.find(({ api }) => api === Fetch)!
   assert.deepEqual([counters.requests.value, counters.failures.value, counters.latencyMs.count], [1, 1, 1])
 })
 
 test('unserved APIs and versions are refused without a reply', () => {
-  const { served, dispatch } = fixture(never)
+  const { served, dispatch } = dispatcherWith(never)
   const keys = new Set(served.map(({ api }) => api.key))
   for (let key = -2; key < 100; key++) {
     if (!keys.has(key)) assert.throws(() => dispatch(header(key, 0)), /is not served/, `key ${key}`)
@@ -175,7 +175,7 @@ test('unserved APIs and versions are refused without a reply', () => {
 })
 
 test('an unknown version of ApiVersions is answered as version 0, whatever else the request holds', async () => {
-  const { dispatch } = fixture(never)
+  const { dispatch } = dispatcherWith(never)
   const [first, last] = ApiVersions.versions
   for (const version of [last + 1, last + 2, 0x7fff, -1]) {
     for (const rest of [Buffer.alloc(0), Buffer.alloc(40, 0xff)]) {
@@ -189,14 +189,14 @@ test('an unknown version of ApiVersions is answered as version 0, whatever else 
 })
 
 test('a truncated frame is refused wherever it ends, and one with extra bytes is served', async () => {
-  const { dispatch } = fixture(() => ({ responses: [] }))
+  const { dispatch } = dispatcherWith(() => ({ responses: [] }))
   const whole = requestBytes(Fetch, 12, fetchRequest())
   for (let end = 4; end < whole.length; end++) assert.throws(() => dispatch(whole.subarray(0, end)), `ends at ${end}`)
   assert.ok(await dispatch(Buffer.concat([whole, Buffer.alloc(9, 0xaa)])).reply)
 })
 
 test('a null client id is an empty one, and the last one is remembered', async () => {
-  const { client, dispatch } = fixture(() => ({ responses: [] }))
+  const { client, dispatch } = dispatcherWith(() => ({ responses: [] }))
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: 'someone' })).reply
   assert.equal(client.clientId, 'someone')
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: null })).reply
@@ -204,20 +204,20 @@ test('a null client id is an empty one, and the last one is remembered', async (
 })
 
 test('a refused request closes its own connection with one line in the log; others go on', async () => {
-  await using world = await StillWorld.start()
-  const [good, bad] = [await world.connect(), await world.connect()]
+  await using fixture = await BrokerFixture.start()
+  const [good, bad] = [await fixture.connect(), await fixture.connect()]
   for (const bytes of [
     header(999, 0),
     header(CreateTopics.key, 1),
     requestBytes(Fetch, 12, fetchRequest()).subarray(0, 30),
   ]) {
-    const client = bad.ended ? await world.connect() : bad
-    const linesBefore = world.logger.lines.length
+    const client = bad.ended ? await fixture.connect() : bad
+    const linesBefore = fixture.logger.lines.length
     bytes.writeInt32BE(bytes.length - 4, 0)
     client.write(bytes)
     assert.equal(await client.frame(), null)
-    assert.equal(world.logger.lines.length, linesBefore + 1)
-    assert.equal(world.logger.lines.at(-1)!.level, 'warn')
+    assert.equal(fixture.logger.lines.length, linesBefore + 1)
+    assert.equal(fixture.logger.lines.at(-1)!.level, 'warn')
   }
   const reply = await good.ask(ApiVersions, 3, { clientSoftwareName: 'x', clientSoftwareVersion: '1' })
   assert.equal(reply.errorCode, 0)
@@ -236,7 +236,7 @@ test('the first request of an API whose code comes late keeps its bytes, and lat
     loads++
     return code.promise
   }
-  const { dispatch } = fixture(never, { served: [late(RenewDelegationToken, load as never)] })
+  const { dispatch } = dispatcherWith(never, { served: [late(RenewDelegationToken, load as never)] })
   const dispatched = ['one', 'two'].map((hmac) => {
     const bytes = requestBytes(RenewDelegationToken, 2, { hmac: Buffer.from(hmac), renewPeriodMs: 0 })
     const { hold, reply } = dispatch(bytes, (read) => read.fill(0xee))
@@ -257,7 +257,9 @@ test('the first request of an API whose code comes late keeps its bytes, and lat
 test('if the code of an API cannot be loaded, the connection is closed, and the next request tries again', async () => {
   const renewal = APIS.find(({ api }) => api === RenewDelegationToken)!
   const outcomes = [Promise.reject(new Error('the file is gone')), Promise.resolve(renewal)]
-  const { call, logger } = fixture(never, { served: [late(RenewDelegationToken, () => outcomes.shift() as never)] })
+  const { call, logger } = dispatcherWith(never, {
+    served: [late(RenewDelegationToken, () => outcomes.shift() as never)],
+  })
   const ask = () => call(RenewDelegationToken, 2, { hmac: Buffer.alloc(0), renewPeriodMs: 0 })
   await assert.rejects(ask(), { name: 'ConnectionCloseError' })
   assert.match(logger.lines[0]!.message, /^Closing connections that ask for RenewDelegationToken/)

@@ -16,7 +16,7 @@ function asked(index: number): FetchPartition {
 }
 
 /** Sessions whose partitions all lie at one real partition, which tells how many listen there. */
-async function world() {
+async function fixture() {
   const { partition } = await FetchFixture.open()
   const time = new FakeTime()
   const sessions = new FetchSessions({ clock: time, random: seededRandom(1), slotsMax: 1, clusterPartitions: () => 0 })
@@ -54,7 +54,7 @@ async function world() {
 }
 
 test('a resting partition is read again after a change or a new request, and wakes a waiting fetch', async () => {
-  const { partition, start, begin, fetching, look } = await world()
+  const { partition, start, begin, fetching, look } = await fixture()
   const { sessionId, partitions } = begin(0, 1, 2)
   look(partitions)
   assert.deepEqual([partitions.due().length, partition.waiters.count], [0, 3])
@@ -66,7 +66,7 @@ test('a resting partition is read again after a change or a new request, and wak
 })
 
 test('a change without new records makes a resting partition due, and wakes no fetch', async () => {
-  const { partition, begin, fetching, look } = await world()
+  const { partition, begin, fetching, look } = await fixture()
   const { partitions } = begin(0)
   look(partitions)
   partition.logStart.advance(0)
@@ -74,7 +74,7 @@ test('a change without new records makes a resting partition due, and wakes no f
 })
 
 test('a session that has ended leaves no waiters at its partitions, nor does a request without a session', async () => {
-  const w = await world()
+  const w = await fixture()
   const first = w.begin(0, 1)
   w.fetch(first.partitions)
   assert.equal(w.partition.waiters.count, 2)
@@ -93,7 +93,7 @@ test('a session that has ended leaves no waiters at its partitions, nor does a r
 })
 
 test('a fetch whose session ends meanwhile is still woken, and leaves no waiters', async () => {
-  const { partition, start, begin, fetching, look } = await world()
+  const { partition, start, begin, fetching, look } = await fixture()
   const { sessionId, partitions } = begin(0)
   look(partitions)
   start(sessionId, 0, { partitions: [asked(5)] })
@@ -108,7 +108,7 @@ test('a fetch whose session ends meanwhile is still woken, and leaves no waiters
 })
 
 test('a partition that is removed from the session during a read leaves no waiter at its log', async () => {
-  const { partition, start, begin } = await world()
+  const { partition, start, begin } = await fixture()
   const { sessionId, partitions } = begin(0, 1)
   const [read] = partitions.due()
   start(sessionId, 1, { forgotten: [asked(0)] })
@@ -118,14 +118,14 @@ test('a partition that is removed from the session during a read leaves no waite
 })
 
 test('a partition notifies the session of a client that has gone only once', async () => {
-  const { partition, begin, fetch } = await world()
+  const { partition, begin, fetch } = await fixture()
   fetch(begin(0, 1).partitions)
   partition.resign()
   assert.equal(partition.waiters.count, 0)
 })
 
 test('each fetch of the session confirms that a resting follower has everything, until the partition changes', async () => {
-  const { partition, time, begin, fetch } = await world()
+  const { partition, time, begin, fetch } = await fixture()
   const { partitions } = begin(0)
   const [one] = partitions.due()
   assert.equal(one!.caughtUpMs, Number.NEGATIVE_INFINITY)
@@ -141,7 +141,7 @@ test('each fetch of the session confirms that a resting follower has everything,
 })
 
 test('another reader in the same session gets everything that is new to it', async () => {
-  const { begin, fetch, fetching } = await world()
+  const { begin, fetch, fetching } = await fixture()
   const { partitions } = begin(0, 1)
   fetch(partitions)
   for (const reader of [

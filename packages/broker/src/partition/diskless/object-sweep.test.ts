@@ -18,7 +18,7 @@ const PREVIOUS = 'PAAAAAAAAAAAAAAAAAAAAA'
 const ROUND_MS_MAX = 60_000
 
 /** Two diskless partitions and an ordinary one. What their leaders answer is the test's to set. */
-async function world() {
+async function fixture() {
   const store = new MemoryObjectStore()
   const configs = new Map([['diskless.enable', 'true']])
   const partitions = [{ index: 0 }, { index: 1 }]
@@ -63,7 +63,7 @@ async function world() {
 const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
 
 test('objects go when the logs of all diskless partitions begin behind what they had at the beginning', async () => {
-  const w = await world()
+  const w = await fixture()
   for (const number of [0, 1, 2]) await w.put(number)
   w.writer.settledNumber = 2
   w.ends.splice(0, 2, 10, 20)
@@ -80,7 +80,7 @@ test('objects go when the logs of all diskless partitions begin behind what they
 })
 
 test('an object whose batches are answered while leaders are asked is left to the next round', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.now.asked = () => {
     w.writer.settledNumber = 1
@@ -92,7 +92,7 @@ test('an object whose batches are answered while leaders are asked is left to th
 })
 
 test('a partition without a leader holds up the round, until its topic is deleted', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.writer.settledNumber = 1
   w.ends[1] = null
@@ -103,7 +103,7 @@ test('a partition without a leader holds up the round, until its topic is delete
 })
 
 test('a log that has become shorter in an unclean election does not hold up the round for ever', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.writer.settledNumber = 1
   w.ends.splice(0, 2, 10, 10)
@@ -116,14 +116,14 @@ test('a log that has become shorter in an unclean election does not hold up the 
 })
 
 test('what a restart leaves is quarantined without a warning', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0, { id: PREVIOUS })
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual([w.sweep.stats.quarantinedObjects, w.logger.lines.map(({ level }) => level)], [1, ['info']])
 })
 
 test('objects of other processes and of removed brokers are deleted after a quarantine that survives restarts', async () => {
-  const w = await world()
+  const w = await fixture()
   const registered = { id: 'EAAAAAAAAAAAAAAAAAAAAA', brokerId: 10 }
   const removed = ['CAAAAAAAAAAAAAAAAAAAAA', 'DAAAAAAAAAAAAAAAAAAAAA'].map((id) => ({ id, brokerId: 7 }))
   for (const one of [{ id: OTHER }, registered, ...removed, {}]) await w.put(0, one)
@@ -144,7 +144,7 @@ test('objects of other processes and of removed brokers are deleted after a quar
 })
 
 test('the quarantine of a writer that is alive, as in a copy of the cluster, does not end', async () => {
-  const w = await world()
+  const w = await fixture()
   for (const number of [0, 1, 2]) {
     await w.put(number, { id: OTHER })
     assert.equal(await w.sweep.run(), true)
@@ -154,7 +154,7 @@ test('the quarantine of a writer that is alive, as in a copy of the cluster, doe
 })
 
 test('objects stay after their quarantine while a log may refer to them, and later ones are not part of the round', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0, { id: OTHER })
   await w.sweep.run()
   w.time.jumpWall(QUARANTINE_MS)
@@ -169,7 +169,7 @@ test('objects stay after their quarantine while a log may refer to them, and lat
 
 test('the first object of this process stays, whichever listing it is written during', async () => {
   for (const slow of [1, 2, 3]) {
-    const w = await world()
+    const w = await fixture()
     w.now.hasWriter = false
     const list = w.store.list.bind(w.store)
     let lists = 0
@@ -189,7 +189,7 @@ test('the first object of this process stays, whichever listing it is written du
 })
 
 test('a process without a session sends no request, and one that is replaced during a round deletes nothing', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.writer.settledNumber = 1
   w.now.asked = () => Object.assign(w.now, { isRegistered: false })
@@ -201,7 +201,7 @@ test('a process without a session sends no request, and one that is replaced dur
 })
 
 test('an interrupted deletion is finished by the next process without a quarantine', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.writer.settledNumber = 1
   const remove = w.store.delete.bind(w.store)
@@ -214,7 +214,7 @@ test('an interrupted deletion is finished by the next process without a quaranti
 })
 
 test('a partition that blocks the round is named in the log and counted', async () => {
-  const w = await world()
+  const w = await fixture()
   await w.put(0)
   w.ends[1] = 5
   await w.sweep.run()
@@ -235,7 +235,7 @@ test('a partition that blocks the round is named in the log and counted', async 
 test('an unknown object stays for the whole quarantine, whenever rounds and restarts happen', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
-    const w = await world()
+    const w = await fixture()
     await w.put(0, { id: OTHER })
     let { sweep } = w
     for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS; ) {

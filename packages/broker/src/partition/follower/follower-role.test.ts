@@ -10,7 +10,7 @@ import { type FollowerHost, FollowerRole } from './follower-role.ts'
 const NO_MARKS = { highWatermark: 0, logStartOffset: 0 }
 
 /** A follower's log whose syncs the test holds. */
-async function world(options: { writeCaching?: boolean; rules?: Partial<FollowerHost['rules']> } = {}) {
+async function fixture(options: { writeCaching?: boolean; rules?: Partial<FollowerHost['rules']> } = {}) {
   const writeCaching = options.writeCaching ?? false
   const parts = new LogFixture({ settings: { ...DEFAULT_LOG_SETTINGS, writeCaching } })
   const log = await parts.finished(parts.open())
@@ -58,7 +58,7 @@ async function world(options: { writeCaching?: boolean; rules?: Partial<Follower
 }
 
 test('a log may be fetched from its end once all of it is synced', async () => {
-  const { parts, role, fetched } = await world()
+  const { parts, role, fetched } = await fixture()
   assert.equal(role.isSettled, true)
   parts.disk.holdSyncs()
   const appending = role.appendFetched([fetched(0, 3, 5)], NO_MARKS)
@@ -76,7 +76,7 @@ test('a log may be fetched from its end once all of it is synced', async () => {
 })
 
 test('with write.caching a log may be fetched from its end once all of it is written', async () => {
-  const { parts, role, fetched } = await world({ writeCaching: true })
+  const { parts, role, fetched } = await fixture({ writeCaching: true })
   parts.disk.holdSyncs()
   await parts.finished(role.appendFetched([fetched(0, 3, 5)], NO_MARKS))
   assert.deepEqual([role.isSettled, role.fetchPosition.fetchOffset], [true, 3])
@@ -84,7 +84,7 @@ test('with write.caching a log may be fetched from its end once all of it is wri
 })
 
 test('batches that the log already has are skipped, and a wrong checksum is refused', async () => {
-  const { parts, log, role, fetched, append } = await world()
+  const { parts, log, role, fetched, append } = await fixture()
   await append(0, 2, 0)
   const both = Buffer.concat([fetched(0, 2, 0), fetched(2, 2, 0)])
   await parts.finished(role.appendFetched([both], NO_MARKS))
@@ -97,7 +97,7 @@ test('batches that the log already has are skipped, and a wrong checksum is refu
 })
 
 test('batches of a later leader epoch than the fetched one are refused', async () => {
-  const { parts, log, host, role, fetched, append } = await world()
+  const { parts, log, host, role, fetched, append } = await fixture()
   await append(0, 2, 5)
   // Its sender follows the leader of epoch 6 by now, and may have cut what was fetched here before.
   const sent = role.appendFetched([fetched(2, 2, 6)], { highWatermark: 4, logStartOffset: 0 })
@@ -106,14 +106,14 @@ test('batches of a later leader epoch than the fetched one are refused', async (
 })
 
 test('the high watermark and the log start follow the leader’s, within the log', async () => {
-  const { parts, host, role, told, fetched } = await world()
+  const { parts, host, role, told, fetched } = await fixture()
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { highWatermark: 9, logStartOffset: 2 }))
   assert.equal(host.highWatermark, 4)
   assert.deepEqual(told, ['start 2'])
 })
 
 test('a new log start is applied after a change in progress, because the leader reports it only once', async () => {
-  const { parts, role, told, append } = await world()
+  const { parts, role, told, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
   const truncating = role.truncateToShared({ epoch: 1, endOffset: 4 })
   await parts.finished(Promise.all([truncating, role.appendFetched([], { highWatermark: 4, logStartOffset: 2 })]))
@@ -126,7 +126,7 @@ test('a log that begins empty takes over both bounds of its leader, and the safe
     [{ compactedOffset: 9 }, [9, 9]],
     [{}, [16, 0]],
   ] as const) {
-    const { parts, role, host, fetched } = await world({ rules: { compacted: true } })
+    const { parts, role, host, fetched } = await fixture({ rules: { compacted: true } })
     const marks = { highWatermark: 16, logStartOffset: 0 }
     await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, ...reported }))
     await parts.finished(role.appendFetched([fetched(4, 4, 0)], marks))
@@ -135,7 +135,7 @@ test('a log that begins empty takes over both bounds of its leader, and the safe
 })
 
 test('a copy that continues from a leader that has compacted less lowers its clean offset first', async () => {
-  const { parts, log, role, told, fetched } = await world({ rules: { compacted: true } })
+  const { parts, log, role, told, fetched } = await fixture({ rules: { compacted: true } })
   const marks = { highWatermark: 16, logStartOffset: 0, compactedOffset: 9 }
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, cleanOffset: 9 }))
   for (const endOffset of [4, 8]) {
@@ -146,7 +146,7 @@ test('a copy that continues from a leader that has compacted less lowers its cle
 
 /** A follower with the offsets 0 to 7 of epoch 3, in batches of two. */
 async function filled(highWatermark: number, rules: Partial<FollowerHost['rules']> = {}) {
-  const one = await world({ rules })
+  const one = await fixture({ rules })
   for (const from of [0, 2, 4, 6]) await one.append(from, 2, 3)
   one.host.highWatermark = highWatermark
   const truncate = (recoveredEpoch = 0) =>
@@ -209,7 +209,7 @@ test('a reset saves a log that its leader lacks, but not one that the leader has
 })
 
 test('the size of many copies is found in several steps', async () => {
-  const { parts, host } = await world()
+  const { parts, host } = await fixture()
   for (let index = 0; index < 400; index++) {
     parts.disk.makeDirectory(`/data/.ottla_truncated/committed/t-${index}`)
     parts.disk.replaceFile(`/data/.ottla_truncated/committed/t-${index}/0.log`, Buffer.alloc(1))
@@ -219,7 +219,7 @@ test('the size of many copies is found in several steps', async () => {
 })
 
 test('a log is truncated to the last offset that both logs share, after its checkpoints were lowered', async () => {
-  const { parts, log, role, told, append } = await world()
+  const { parts, log, role, told, append } = await fixture()
   await append(0, 2, 1)
   await append(2, 2, 3)
   await append(4, 2, 3)
@@ -231,7 +231,7 @@ test('a log is truncated to the last offset that both logs share, after its chec
 })
 
 test('a log that starts above the last shared offset is reset to it, without a gap', async () => {
-  const { parts, log, role, told, append } = await world()
+  const { parts, log, role, told, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
   log.changes.advanceLogStartOffset(6)
   await parts.finished(role.truncateToShared({ epoch: 1, endOffset: 2 }))
@@ -247,12 +247,12 @@ test('a log that starts above the last shared offset is reset to it, without a g
 })
 
 test('a log outside of the leader’s range is truncated to the leader’s end, or reset to its start', async () => {
-  const ahead = await world()
+  const ahead = await fixture()
   await ahead.append(0, 4, 0)
   await ahead.append(4, 2, 0)
   await ahead.parts.finished(ahead.role.resetTo({ startOffset: 0, endOffset: 4 }))
   assert.equal(ahead.log.logEndOffset, 4)
-  const behind = await world()
+  const behind = await fixture()
   await behind.append(0, 4, 0)
   await behind.parts.finished(behind.role.resetTo({ startOffset: 100, endOffset: 120 }))
   assert.deepEqual([behind.log.logStartOffset, behind.log.logEndOffset], [100, 100])
@@ -260,7 +260,7 @@ test('a log outside of the leader’s range is truncated to the leader’s end, 
 })
 
 test('an empty log whose start lies inside the leader’s first batch begins where that batch does', async () => {
-  const { parts, log, role, told, fetched } = await world()
+  const { parts, log, role, told, fetched } = await fixture()
   await parts.finished(role.resetTo({ startOffset: 131, endOffset: 160 }))
   told.length = 0
   await parts.finished(role.appendFetched([fetched(119, 21, 5)], { highWatermark: 140, logStartOffset: 131 }))
@@ -270,7 +270,7 @@ test('an empty log whose start lies inside the leader’s first batch begins whe
 })
 
 test('the memory of fetched records may be reused as soon as the call has returned', async () => {
-  const { parts, log, role, fetched } = await world()
+  const { parts, log, role, fetched } = await fixture()
   const lend = async (from: number, count: number): Promise<void> => {
     const memory = fetched(from, count, 5)
     const appending = role.appendFetched([memory], NO_MARKS)
@@ -285,7 +285,7 @@ test('the memory of fetched records may be reused as soon as the call has return
 })
 
 test('records of an earlier leader are not appended if the replica leads by then', async () => {
-  const { parts, log, role, fetched, follows } = await world()
+  const { parts, log, role, fetched, follows } = await fixture()
   await parts.finished(role.resetTo({ startOffset: 5, endOffset: 9 }))
   const begun = role.appendFetched([fetched(3, 4, 5)], NO_MARKS)
   follows.is = false
@@ -296,7 +296,7 @@ test('records of an earlier leader are not appended if the replica leads by then
 })
 
 test('a change for one leader ends before a change for the next begins, and nothing is appended meanwhile', async () => {
-  const { parts, log, host, role, fetched, append, follows } = await world()
+  const { parts, log, host, role, fetched, append, follows } = await fixture()
   await append(0, 4, 0)
   await append(4, 4, 1)
   parts.disk.holdSyncs()
@@ -319,7 +319,7 @@ test('a change for one leader ends before a change for the next begins, and noth
 })
 
 test('a batch that ends before it begins is refused', async () => {
-  const { parts, log, role, append, fetched } = await world()
+  const { parts, log, role, append, fetched } = await fixture()
   await append(0, 4, 5)
   const reversed = fetched(4, 1, 5)
   reversed.writeInt32BE(-3, 23)

@@ -90,7 +90,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
 }
 
 /** A leader that answers as the test says, else holds each fetch for as long as it may; what it was asked, in words. */
-async function world() {
+async function fixture() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const leader = await FakeBroker.start(network.join('leader'), PORT)
@@ -187,7 +187,7 @@ function refusal(error: ErrorName): Row {
 }
 
 test('fetched records are appended and confirmed by the next fetch, which names only what has changed', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const log = new FollowedLog()
   w.answer({ records: BYTES, highWatermark: 6 })
   w.fetcher.add(log)
@@ -207,7 +207,7 @@ test('a few partitions share the size of a response, unless an operator has set 
     [false, 20, 1000],
     [true, 1, 1000],
   ] as const) {
-    await using w = await world()
+    await using w = await fixture()
     w.state.isBytesMaxGiven = isGiven
     for (let index = 0; index < count; index++) w.fetcher.add(Object.assign(new FollowedLog(), { index }))
     await w.time.settle()
@@ -217,7 +217,7 @@ test('a few partitions share the size of a response, unless an operator has set 
 })
 
 test('a fetch does not look at partitions that have not changed', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const logs = Array.from({ length: 100 }, (_, index) => new FollowedLog(index))
   w.answer({ partitionIndex: 7, records: BYTES })
   for (const log of logs) w.fetcher.add(log)
@@ -239,7 +239,7 @@ test('a fetch does not look at partitions that have not changed', async () => {
 })
 
 test('throttled partitions take turns if the quota has bytes for one only', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 100, windows: 11, windowMs: 1000 })
   for (const index of [0, 1, 2]) {
     const log = new FollowedLog(index)
@@ -252,7 +252,7 @@ test('throttled partitions take turns if the quota has bytes for one only', asyn
 })
 
 test('a partition is not fetched before its log is synced', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const [log, gate] = [new FollowedLog(), deferred<void>()]
   Object.assign(log, { isSettled: false, gate: gate.promise })
   w.fetcher.add(log)
@@ -264,7 +264,7 @@ test('a partition is not fetched before its log is synced', async () => {
 })
 
 test('a slow log leaves the fetch session and does not delay others, and the leader answers soon', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   slow.gate = gate.promise
   w.answer({ records: BYTES }, { partitionIndex: 1, records: BYTES })
@@ -285,7 +285,7 @@ test('a slow log leaves the fetch session and does not delay others, and the lea
 })
 
 test('the memory for responses is kept between the fetches of a busy follower, and given back when the leader is quiet', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   const records = Buffer.alloc(10_000, 1)
   slow.gate = gate.promise
@@ -308,7 +308,7 @@ test('the memory for responses is kept between the fetches of a busy follower, a
 
 test('a response is ignored if the epoch, the log end or the leader has changed since the request', async () => {
   for (const change of ['epoch', 'end', 'leader'] as const) {
-    await using w = await world()
+    await using w = await fixture()
     const log = new FollowedLog()
     w.state.answers.push(() => {
       if (change === 'epoch') log.leaderEpoch = 4
@@ -323,7 +323,7 @@ test('a response is ignored if the epoch, the log end or the leader has changed 
 })
 
 test('a diverging log is truncated to the shared end and fetched from there', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const log = new FollowedLog()
   w.answer({ divergingEpoch: { epoch: 2, endOffset: 3 } })
   w.fetcher.add(log)
@@ -333,7 +333,7 @@ test('a diverging log is truncated to the shared end and fetched from there', as
 })
 
 test('a log outside of the leader’s begins at the leader’s start', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const log = new FollowedLog()
   w.answer(refusal('OFFSET_OUT_OF_RANGE'))
   w.fetcher.add(log)
@@ -343,7 +343,7 @@ test('a log outside of the leader’s begins at the leader’s start', async () 
 })
 
 test('no long poll is sent while a partition asks for the leader’s offsets, because ListOffsets would block its extensions', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.state.listed = w.time.sleep(50)
   const waitsMs: number[] = []
   const responses = [
@@ -367,7 +367,7 @@ test('no long poll is sent while a partition asks for the leader’s offsets, be
 
 test('a leader’s offsets are ignored if the partition has another leader or epoch by then', async () => {
   for (const change of ['removed', 'new epoch'] as const) {
-    await using w = await world()
+    await using w = await fixture()
     const log = new FollowedLog()
     const held = deferred<void>()
     w.state.listed = held.promise
@@ -383,7 +383,7 @@ test('a leader’s offsets are ignored if the partition has another leader or ep
 })
 
 test('a partition whose fetch is refused waits, and the others continue', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const [refused, other] = [new FollowedLog(0), new FollowedLog(1)]
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'), { partitionIndex: 1, records: BYTES })
   w.fetcher.add(refused)
@@ -407,7 +407,7 @@ test('a partition whose fetch is refused waits, and the others continue', async 
 })
 
 test('a waiting partition is fetched at once when its leader epoch changes', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const log = new FollowedLog()
   w.answer(refusal('UNKNOWN_LEADER_EPOCH'))
   w.fetcher.add(log)
@@ -421,7 +421,7 @@ test('a waiting partition is fetched at once when its leader epoch changes', asy
 
 test('if the leader has dropped the fetch session, a new one begins at once with all partitions', async () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
-    await using w = await world()
+    await using w = await fixture()
     w.answer({ records: BYTES })
     w.state.answers.push(() => ({ errorCode: errorCode(error), sessionId: 0, responses: [] }))
     w.fetcher.add(new FollowedLog())
@@ -431,7 +431,7 @@ test('if the leader has dropped the fetch session, a new one begins at once with
 })
 
 test('a leader that keeps no session gets a full request each time', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.state.session = 0
   w.answer({ records: BYTES })
   w.fetcher.add(new FollowedLog())
@@ -440,7 +440,7 @@ test('a leader that keeps no session gets a full request each time', async () =>
 })
 
 test('after a lost connection all partitions are fetched again in a new session, at growing intervals', async () => {
-  await using w = await world()
+  await using w = await fixture()
   for (let i = 0; i < 3; i++) w.state.answers.push(() => 'hang-up')
   w.fetcher.add(new FollowedLog())
   await w.time.settle()
@@ -453,7 +453,7 @@ test('after a lost connection all partitions are fetched again in a new session,
 })
 
 test('a leader that keeps closing the connection is not tried without pause', async () => {
-  await using w = await world()
+  await using w = await fixture()
   for (let i = 0; i < 200; i++) w.state.answers.push(() => 'hang-up')
   w.fetcher.add(new FollowedLog())
   await w.time.run(5000)
@@ -461,7 +461,7 @@ test('a leader that keeps closing the connection is not tried without pause', as
 })
 
 test('a leader that takes this broker for a client gets a new connection, on which the broker can prove what it is', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.answer(refusal('TOPIC_AUTHORIZATION_FAILED'))
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'))
   w.fetcher.add(new FollowedLog())
@@ -470,7 +470,7 @@ test('a leader that takes this broker for a client gets a new connection, on whi
 })
 
 test('two refused connections in a row are reported once', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.state.address = { host: 'leader', port: PORT + 1 }
   w.fetcher.add(new FollowedLog())
   await w.time.run(5000)
@@ -481,7 +481,7 @@ test('two refused connections in a row are reported once', async () => {
 })
 
 test('a leader without an address is tried until it has one', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.state.address = undefined
   w.fetcher.add(new FollowedLog())
   await w.time.run(3000)
@@ -492,7 +492,7 @@ test('a leader without an address is tried until it has one', async () => {
 })
 
 test('a disposed fetcher sends nothing more and leaves no timer', async () => {
-  const w = await world()
+  const w = await fixture()
   w.fetcher.add(new FollowedLog())
   await w.time.settle()
   await w[Symbol.asyncDispose]()
@@ -502,7 +502,7 @@ test('a disposed fetcher sends nothing more and leaves no timer', async () => {
 })
 
 test('a leader still gets fetches while all its partitions wait for a throttle', async () => {
-  await using w = await world()
+  await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 0, windows: 11, windowMs: 1000 })
   const log = new FollowedLog()
   log.rules = { throttle: { leader: null, follower: '*' } }
@@ -516,7 +516,7 @@ test('a leader still gets fetches while all its partitions wait for a throttle',
 })
 
 test('a leader is asked all the same while everything that is followed there waits for a slow disk', async () => {
-  await using w = await world()
+  await using w = await fixture()
   const log = new FollowedLog()
   log.gate = deferred<void>().promise
   w.answer({ records: BYTES })

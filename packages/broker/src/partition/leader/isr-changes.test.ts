@@ -15,7 +15,7 @@ const WRITTEN = { index: 0, replicas: [1, 2], isr: [1, 2], leader: 1, leaderEpoc
 type Answer = (request: AlterPartitions) => Outcome<AlteredPartition[]> | Promise<Outcome<AlteredPartition[]>>
 
 /** Answers in turn, the last one again and again. */
-function world(...answers: Answer[]) {
+function fixture(...answers: Answer[]) {
   const time = new FakeTime()
   const asked: AlterPartitions[] = []
   const withdrawn: number[] = []
@@ -56,7 +56,7 @@ const each =
     partitions.map(() => answer)
 
 test('proposals of one turn go in one request', async () => {
-  const w = world(each(WRITTEN))
+  const w = fixture(each(WRITTEN))
   w.propose(0)
   w.propose(1)
   await w.time.settle()
@@ -77,7 +77,7 @@ test('proposals of one turn go in one request', async () => {
 })
 
 test('proposals during a request go with the next one', async () => {
-  const w = world(async (request) => {
+  const w = fixture(async (request) => {
     await w.time.sleep(30)
     return each(WRITTEN)(request)
   })
@@ -96,7 +96,7 @@ test('a proposal without an answer is repeated until the image has settled it', 
     () => new ProtocolError('REQUEST_TIMED_OUT'),
     () => Promise.reject(new Error('The connection was lost')),
   ] as const) {
-    const w = world(lost)
+    const w = fixture(lost)
     w.propose(0)
     await w.time.run(2.5 * RETRY_MS)
     assert.deepEqual([w.indexesAsked(), w.withdrawn], [[[0], [0], [0]], []])
@@ -110,7 +110,7 @@ test('a proposal without an answer is repeated until the image has settled it', 
 })
 
 test('a proposal is withdrawn at once if a replica may not join', async () => {
-  const w = world(({ partitions }) => partitions.map(({ index }) => (index === 0 ? 'INELIGIBLE_REPLICA' : WRITTEN)))
+  const w = fixture(({ partitions }) => partitions.map(({ index }) => (index === 0 ? 'INELIGIBLE_REPLICA' : WRITTEN)))
   w.propose(0)
   w.propose(1)
   await w.time.run(5 * RETRY_MS)
@@ -125,7 +125,7 @@ test('a proposal is withdrawn at once if a replica may not join', async () => {
 test('a proposal stands after any other error, as it may have been written', async () => {
   const errors: ErrorName[] = ['INVALID_UPDATE_VERSION', 'NOT_CONTROLLER', 'FENCED_LEADER_EPOCH', 'UNKNOWN_TOPIC_ID']
   for (const error of errors) {
-    const w = world(each(error), each(WRITTEN))
+    const w = fixture(each(error), each(WRITTEN))
     w.propose(0)
     await w.time.run(1.5 * RETRY_MS)
     assert.deepEqual([w.indexesAsked(), w.withdrawn], [[[0], [0]], []], error)
@@ -133,7 +133,7 @@ test('a proposal stands after any other error, as it may have been written', asy
 })
 
 test('a request holds a bounded number of partitions, the rest comes with the next', async () => {
-  const w = world(each(WRITTEN))
+  const w = fixture(each(WRITTEN))
   for (let index = 0; index < 5001; index++) w.propose(index)
   await w.time.settle()
   assert.deepEqual(

@@ -10,7 +10,7 @@ import { FailedLogReports } from './failed-log-reports.ts'
 
 const AGAIN_MS = 1000
 
-function world() {
+function fixture() {
   const time = new FakeTime()
   const told: FailedLogs[] = []
   const state = {
@@ -47,7 +47,7 @@ function world() {
 }
 
 test('logs that fail in one turn are reported together, with the broker’s current epoch', async () => {
-  const w = world()
+  const w = fixture()
   w.fail(0, 1)
   await w.time.settle()
   assert.deepEqual(w.indexesTold(), [[0, 1]])
@@ -56,7 +56,7 @@ test('logs that fail in one turn are reported together, with the broker’s curr
 })
 
 test('a report is repeated until the image shows that no other broker is concerned', async () => {
-  const w = world()
+  const w = fixture()
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   w.fail(0)
   await w.time.run(2 * AGAIN_MS)
@@ -79,7 +79,7 @@ test('a report is repeated until the image shows that no other broker is concern
 })
 
 test('files that are gone are told once for a replica in no set, and as long as it may lead', async () => {
-  const w = world()
+  const w = fixture()
   const outside = { leader: 2, isr: [2, 3], leaderEpoch: 5 }
   w.state.image = clusterImage([outside])
   w.fail(0)
@@ -102,7 +102,7 @@ test('files that are gone are told once for a replica in no set, and as long as 
 })
 
 test('partitions with a single replica, and deleted ones, are not reported', async () => {
-  const w = world()
+  const w = fixture()
   w.state.image = clusterImage([{ replicas: [1], isr: [1] }])
   w.fail(0, 1)
   await w.time.run(AGAIN_MS)
@@ -113,7 +113,7 @@ test('partitions with a single replica, and deleted ones, are not reported', asy
 })
 
 test('thousands of logs without another leader do not keep others out of the report', async () => {
-  const w = world()
+  const w = fixture()
   w.state.image = clusterImage([{ isr: [1] }, {}])
   w.fail(...Array<number>(6000).fill(0), 1)
   await w.time.run(AGAIN_MS / 2)
@@ -122,7 +122,7 @@ test('thousands of logs without another leader do not keep others out of the rep
 })
 
 test('a report is repeated if the controller disappears before it answers', async () => {
-  const w = world()
+  const w = fixture()
   w.state.error = new Error('The broker is stopping')
   w.fail(0)
   await w.time.run(AGAIN_MS)

@@ -8,8 +8,8 @@ import { emptyImage } from '@ottla/metadata'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { assignOffset } from '@ottla/protocol/records'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { brokerConfig } from '../../testing/broker-fixture.ts'
 import { broker, FetchFixture, TOPIC_ID } from '../../testing/fetch-fixture.ts'
-import { brokerConfig } from '../../testing/memory-broker.ts'
 import { LIVE_SESSION } from '../../testing/no-cluster.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -62,7 +62,7 @@ function withRecords(state: { records: Buffer | null }) {
 }
 
 /** The fetchers of broker 1, which follows one partition at broker 2, and what they tell of that one. */
-async function world(settings: { readonly [name: string]: string }) {
+async function fixture(settings: { readonly [name: string]: string }) {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const { partition, log } = await FetchFixture.open({ image })
   const { time, logger } = log
@@ -108,7 +108,7 @@ async function world(settings: { readonly [name: string]: string }) {
 }
 
 test('a quiet leader gets a fetch every second and is not silent, however long a fetch may wait', async () => {
-  await using w = await world({ 'replica.fetch.wait.max.ms': '20000' })
+  await using w = await fixture({ 'replica.fetch.wait.max.ms': '20000' })
   await w.time.run(30_000)
   assert.deepEqual(w.told, [])
   assert.ok(w.state.fetches >= 30, `${w.state.fetches} fetches in thirty seconds`)
@@ -119,7 +119,7 @@ test('a silent leader counts as heard as soon as it answers', async () => {
     [3000, 0],
     [9000, 2000],
   ] as const) {
-    await using w = await world({ 'broker.session.timeout.ms': `${sessionMs}` })
+    await using w = await fixture({ 'broker.session.timeout.ms': `${sessionMs}` })
     w.state.answers = false
     await w.time.run(2 * sessionMs)
     assert.equal(w.told.at(-1), '2 is silent')
@@ -130,7 +130,7 @@ test('a silent leader counts as heard as soon as it answers', async () => {
 })
 
 test('a leader is not silent while a long response arrives', async () => {
-  await using w = await world({})
+  await using w = await fixture({})
   const records = testBatch({ valueBytes: 20 * BYTES_PER_SECOND })
   assignOffset(records, 0, 0, 0)
   w.state.records = records

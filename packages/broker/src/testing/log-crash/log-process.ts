@@ -18,7 +18,7 @@ import type { Partition } from '../../partition/partition.ts'
 import { Partitions } from '../../partition/partitions.ts'
 import { LogDirectory } from '../../partition/storage/log-directories.ts'
 import { RETRY_MS_MAX } from '../../partition/storage/offline-logs.ts'
-import { brokerConfig } from '../memory-broker.ts'
+import { brokerConfig } from '../broker-fixture.ts'
 import { noCluster } from '../no-cluster.ts'
 import { LogModel } from './log-model.ts'
 

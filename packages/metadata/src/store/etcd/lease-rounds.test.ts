@@ -8,7 +8,7 @@ const TTL_MS = 1200
 const TICK_MS = 100
 
 /** The event loop's clock and the thread's are one here; the loop ticks while `isAwake`. */
-function world(answers: () => Promise<number> = async () => TTL_MS) {
+function fixture(answers: () => Promise<number> = async () => TTL_MS) {
   const time = new FakeTime()
   const leases = new LeaseClock()
   const news: LeaseNews[] = []
@@ -31,7 +31,7 @@ function world(answers: () => Promise<number> = async () => TTL_MS) {
 }
 
 test('a lease lives on while the event loop ticks, its time counted from a tick before the request', async () => {
-  const { time, leases, asked, pass, rounds } = world()
+  const { time, leases, asked, pass, rounds } = fixture()
   await pass(10 * TTL_MS, true)
   const lastAskedMs = asked.at(-1)!
   assert.ok(leases.endMs(0) > time.monotonicMs())
@@ -40,7 +40,7 @@ test('a lease lives on while the event loop ticks, its time counted from a tick 
 })
 
 test('an event loop that stands still for a third of the time is not kept alive', async () => {
-  const { time, leases, asked, pass, rounds } = world()
+  const { time, leases, asked, pass, rounds } = fixture()
   await pass(TTL_MS, true)
   const stoodStillMs = time.monotonicMs()
   await pass(3 * TTL_MS, false)
@@ -50,14 +50,14 @@ test('an event loop that stands still for a third of the time is not kept alive'
 })
 
 test('a lease that etcd does not know any more ends at once', async () => {
-  const { leases, news, pass } = world(async () => 0)
+  const { leases, news, pass } = fixture(async () => 0)
   await pass(TTL_MS / 2, true)
   assert.equal(leases.endMs(0), 0)
   assert.deepEqual(news, [{ type: 'ended', slot: 0 }])
 })
 
 test('an etcd that does not answer is told of, and the lease not extended', async () => {
-  const { leases, news, pass, rounds } = world(async () => {
+  const { leases, news, pass, rounds } = fixture(async () => {
     throw new Error('nobody there')
   })
   await pass(TTL_MS, true)
@@ -68,7 +68,7 @@ test('an etcd that does not answer is told of, and the lease not extended', asyn
 
 test('an answer that comes after the lease was given back changes nothing', async () => {
   const late = Promise.withResolvers<number>()
-  const { leases, pass, rounds } = world(() => late.promise)
+  const { leases, pass, rounds } = fixture(() => late.promise)
   await pass(TTL_MS / 2, true)
   rounds.drop(0)
   leases.free(0)

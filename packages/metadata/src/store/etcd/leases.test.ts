@@ -10,7 +10,7 @@ import { Leases } from './leases.ts'
 const TTL_MS = 9000
 
 /** The thread is played by the test. */
-function world() {
+function fixture() {
   const time = new FakeTime()
   const logger = new MemoryLogger()
   const [commands, revoked]: [LeaseCommand[], bigint[]] = [[], []]
@@ -39,7 +39,7 @@ function world() {
 }
 
 test('a process that goes on after a pause finds its lease ended before any timer ran', () => {
-  const { time, hold } = world()
+  const { time, hold } = fixture()
   const lease = hold(1)
   time.advance(TTL_MS / 2)
   assert.equal(lease.isLive(), true)
@@ -50,7 +50,7 @@ test('a process that goes on after a pause finds its lease ended before any time
 })
 
 test('a machine that was suspended finds its lease ended, though its monotonic clock stood still', () => {
-  const { time, hold } = world()
+  const { time, hold } = fixture()
   const lease = hold(1)
   time.jumpWall(TTL_MS / 2)
   assert.equal(lease.isLive(), true)
@@ -60,7 +60,7 @@ test('a machine that was suspended finds its lease ended, though its monotonic c
 })
 
 test('a wall clock that is set back, or slewed, takes nothing from a lease and gives it nothing', () => {
-  const { time, hold } = world()
+  const { time, hold } = fixture()
   const lease = hold(1)
   time.jumpWall(-TTL_MS)
   for (let ms = 0; ms < TTL_MS - 100; ms += 100) {
@@ -73,7 +73,7 @@ test('a wall clock that is set back, or slewed, takes nothing from a lease and g
 })
 
 test('a loop that wakes up loses what ended meanwhile before it ticks', () => {
-  const { time, hold, shared } = world()
+  const { time, hold, shared } = fixture()
   const lease = hold(1)
   const tickMs = shared().tickedAtMs()
   time.stall(2 * TTL_MS)
@@ -84,7 +84,7 @@ test('a loop that wakes up loses what ended meanwhile before it ticks', () => {
 })
 
 test('a lease that the thread extends lives on', () => {
-  const { time, hold, shared } = world()
+  const { time, hold, shared } = fixture()
   const lease = hold(1)
   for (let round = 0; round < 10; round++) {
     time.advance(TTL_MS / 3)
@@ -94,7 +94,7 @@ test('a lease that the thread extends lives on', () => {
 })
 
 test('the first lease uses the thread that was started before it', () => {
-  const { leases, commands, started, hold } = world()
+  const { leases, commands, started, hold } = fixture()
   leases.prepare()
   assert.equal(started.length, 1)
   hold(1)
@@ -106,7 +106,7 @@ test('the first lease uses the thread that was started before it', () => {
 })
 
 test('a lease that the thread finds ended is lost when the thread says so', () => {
-  const { hold, started, shared } = world()
+  const { hold, started, shared } = fixture()
   const lease = hold(1)
   shared().end(0)
   started[0]!.onMessage({ type: 'ended', slot: 0 })
@@ -114,7 +114,7 @@ test('a lease that the thread finds ended is lost when the thread says so', () =
 })
 
 test('that a lease cannot be kept alive is told once', () => {
-  const { logger, hold, started } = world()
+  const { logger, hold, started } = fixture()
   hold(1)
   for (let i = 0; i < 3; i++) started[0]!.onMessage({ type: 'failing', slot: 0, reason: 'nobody there' })
   assert.deepEqual(
@@ -129,7 +129,7 @@ test('that a lease cannot be kept alive is told once', () => {
 })
 
 test('a thread that fails is told of, its leases end in their time, and the next lease gets another', () => {
-  const { time, logger, hold, started } = world()
+  const { time, logger, hold, started } = fixture()
   const first = hold(1)
   started[0]!.onFailure(new Error('out of order'))
   assert.equal(logger.lines[0]?.level, 'error')
@@ -140,7 +140,7 @@ test('a thread that fails is told of, its leases end in their time, and the next
 })
 
 test('giving a lease back tells etcd once, also for one that was lost, and frees its place', async () => {
-  const { time, hold, revoked, commands, leases } = world()
+  const { time, hold, revoked, commands, leases } = fixture()
   const lost = hold(1)
   time.advance(2 * TTL_MS)
   await Promise.all([lost.release(), lost.release()])

@@ -1,49 +1,49 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CommitRequest } from '../group.ts'
-import { ClassicHarness } from '../testing/classic-fixture.ts'
+import { ClassicFixture } from '../testing/classic-fixture.ts'
 
 test('a heartbeat keeps the session of a stable member', () => {
-  const harness = new ClassicHarness()
-  const [memberId] = harness.stable({})
-  harness.advance(9999)
-  assert.equal(harness.heartbeat(memberId!, 1), 'NONE')
-  assert.deepEqual(harness.timers(), { [memberId!]: 10_000 })
+  const fixture = new ClassicFixture()
+  const [memberId] = fixture.stable({})
+  fixture.advance(9999)
+  assert.equal(fixture.heartbeat(memberId!, 1), 'NONE')
+  assert.deepEqual(fixture.timers(), { [memberId!]: 10_000 })
 })
 
 test('a heartbeat of an unknown member, a fenced instance or another generation renews no session', () => {
-  const harness = new ClassicHarness()
-  assert.equal(harness.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
-  const [memberId] = harness.stable({ instanceId: 'i' })
-  harness.advance(1000)
-  assert.equal(harness.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
-  assert.equal(harness.heartbeat('x', 1, 'i'), 'FENCED_INSTANCE_ID')
-  assert.equal(harness.heartbeat(memberId!, 1, 'j'), 'UNKNOWN_MEMBER_ID')
-  assert.equal(harness.heartbeat(memberId!, 0, 'i'), 'ILLEGAL_GENERATION')
-  assert.deepEqual(harness.timers(), { [memberId!]: 9000 })
+  const fixture = new ClassicFixture()
+  assert.equal(fixture.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
+  const [memberId] = fixture.stable({ instanceId: 'i' })
+  fixture.advance(1000)
+  assert.equal(fixture.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
+  assert.equal(fixture.heartbeat('x', 1, 'i'), 'FENCED_INSTANCE_ID')
+  assert.equal(fixture.heartbeat(memberId!, 1, 'j'), 'UNKNOWN_MEMBER_ID')
+  assert.equal(fixture.heartbeat(memberId!, 0, 'i'), 'ILLEGAL_GENERATION')
+  assert.deepEqual(fixture.timers(), { [memberId!]: 9000 })
 })
 
 test('in a join phase a heartbeat keeps the session and tells to join again', () => {
-  const harness = new ClassicHarness()
-  const [leader, follower] = harness.stable({}, {})
-  harness.join({ memberId: leader! })
-  harness.advance(5000)
-  assert.equal(harness.heartbeat(follower!, 1), 'REBALANCE_IN_PROGRESS')
-  assert.equal(harness.timers()[follower!], 10_000)
+  const fixture = new ClassicFixture()
+  const [leader, follower] = fixture.stable({}, {})
+  fixture.join({ memberId: leader! })
+  fixture.advance(5000)
+  assert.equal(fixture.heartbeat(follower!, 1), 'REBALANCE_IN_PROGRESS')
+  assert.equal(fixture.timers()[follower!], 10_000)
 })
 
 test('while the generation is being completed a heartbeat is fine', () => {
-  const harness = new ClassicHarness()
-  const { memberId } = harness.enter()
-  harness.advance(3000)
-  assert.equal(harness.heartbeat(memberId, 1), 'NONE')
+  const fixture = new ClassicFixture()
+  const { memberId } = fixture.enter()
+  fixture.advance(3000)
+  assert.equal(fixture.heartbeat(memberId, 1), 'NONE')
 })
 
 test('every member id is unknown in an empty group', () => {
-  const harness = new ClassicHarness()
-  const [memberId] = harness.stable({})
-  harness.leave({ memberId: memberId! })
-  assert.equal(harness.heartbeat(memberId!, 2), 'UNKNOWN_MEMBER_ID')
+  const fixture = new ClassicFixture()
+  const [memberId] = fixture.stable({})
+  fixture.leave({ memberId: memberId! })
+  assert.equal(fixture.heartbeat(memberId!, 2), 'UNKNOWN_MEMBER_ID')
 })
 
 const ADMIN: CommitRequest = {
@@ -54,30 +54,30 @@ const ADMIN: CommitRequest = {
   isTransactional: false,
 }
 
-function commit(harness: ClassicHarness, parts: Partial<CommitRequest>) {
-  const { error, timers } = harness.group.checkCommit({ ...ADMIN, ...parts }, harness.nowMs)
+function commit(fixture: ClassicFixture, parts: Partial<CommitRequest>) {
+  const { error, timers } = fixture.group.checkCommit({ ...ADMIN, ...parts }, fixture.nowMs)
   return { error, kept: timers.map(({ key, afterMs }) => [(JSON.parse(key) as string[])[2], afterMs]) }
 }
 
 test('any client may commit offsets of an empty group without a generation', () => {
-  const harness = new ClassicHarness()
-  harness.join()
-  assert.deepEqual(commit(harness, {}), { error: null, kept: [] })
-  assert.deepEqual(commit(harness, { memberId: 'x' }), { error: null, kept: [] })
-  assert.equal(commit(harness, { memberId: 'x', generationOrEpoch: 0 }).error, 'UNKNOWN_MEMBER_ID')
+  const fixture = new ClassicFixture()
+  fixture.join()
+  assert.deepEqual(commit(fixture, {}), { error: null, kept: [] })
+  assert.deepEqual(commit(fixture, { memberId: 'x' }), { error: null, kept: [] })
+  assert.equal(commit(fixture, { memberId: 'x', generationOrEpoch: 0 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
 test('a commit of a stable member keeps its session', () => {
-  const harness = new ClassicHarness()
-  const [memberId] = harness.stable({})
+  const fixture = new ClassicFixture()
+  const [memberId] = fixture.stable({})
   const request = { memberId: memberId!, generationOrEpoch: 1 }
-  assert.deepEqual(commit(harness, request), { error: null, kept: [[memberId, 10_000]] })
-  assert.deepEqual(commit(harness, { ...request, isTransactional: true }), { error: null, kept: [] })
+  assert.deepEqual(commit(fixture, request), { error: null, kept: [[memberId, 10_000]] })
+  assert.deepEqual(commit(fixture, { ...request, isTransactional: true }), { error: null, kept: [] })
 })
 
 test('a commit of an unknown member, a fenced instance, another generation or no member is refused and renews no session', () => {
-  const harness = new ClassicHarness()
-  const [memberId] = harness.stable({ instanceId: 'i' })
+  const fixture = new ClassicFixture()
+  const [memberId] = fixture.stable({ instanceId: 'i' })
   const refusals: [Partial<CommitRequest>, string][] = [
     [{ memberId: 'x', generationOrEpoch: 1 }, 'UNKNOWN_MEMBER_ID'],
     [{ memberId: 'x', groupInstanceId: 'i', generationOrEpoch: 1 }, 'FENCED_INSTANCE_ID'],
@@ -85,18 +85,18 @@ test('a commit of an unknown member, a fenced instance, another generation or no
     [{ memberId: memberId!, generationOrEpoch: -1 }, 'ILLEGAL_GENERATION'],
     [{}, 'UNKNOWN_MEMBER_ID'],
   ]
-  for (const [request, error] of refusals) assert.deepEqual(commit(harness, request), { error, kept: [] })
-  assert.equal(commit(harness, { isTransactional: true }).error, null)
+  for (const [request, error] of refusals) assert.deepEqual(commit(fixture, request), { error, kept: [] })
+  assert.equal(commit(fixture, { isTransactional: true }).error, null)
 })
 
 test('a commit is taken in a join phase, and not while the generation is being completed', () => {
-  const harness = new ClassicHarness()
-  const [leader, follower] = harness.stable({}, {})
-  harness.join({ memberId: leader! })
+  const fixture = new ClassicFixture()
+  const [leader, follower] = fixture.stable({}, {})
+  fixture.join({ memberId: leader! })
   const request = { memberId: follower!, generationOrEpoch: 1 }
-  assert.deepEqual(commit(harness, request), { error: null, kept: [[follower, 10_000]] })
-  harness.join({ memberId: follower! })
+  assert.deepEqual(commit(fixture, request), { error: null, kept: [[follower, 10_000]] })
+  fixture.join({ memberId: follower! })
   const completing = { memberId: follower!, generationOrEpoch: 2 }
-  assert.deepEqual(commit(harness, completing), { error: 'REBALANCE_IN_PROGRESS', kept: [] })
-  assert.equal(commit(harness, { ...completing, isTransactional: true }).error, null)
+  assert.deepEqual(commit(fixture, completing), { error: 'REBALANCE_IN_PROGRESS', kept: [] })
+  assert.equal(commit(fixture, { ...completing, isTransactional: true }).error, null)
 })

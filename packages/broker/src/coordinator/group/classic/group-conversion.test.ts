@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import { step } from '../../runtime/state-machine.ts'
 import { decodeGroupRecord } from '../group-records.ts'
 import type { AnyGroup } from '../groups-by-id.ts'
-import { ClassicHarness, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
+import { ClassicFixture, errorOf, GROUP_ID } from '../testing/classic-fixture.ts'
 import { classicGroupOf, convertibleMembers, whenReplaced } from './group-conversion.ts'
 
 const bytes = (text: string) => Buffer.from(text)
 
 test('a group tells what is known of its members, in a generation and before the first', () => {
-  const harness = new ClassicHarness()
-  const [memberId] = harness.stable({ instanceId: 'i', protocols: ['range', 'sticky'], metadata: 's' })
+  const fixture = new ClassicFixture()
+  const [memberId] = fixture.stable({ instanceId: 'i', protocols: ['range', 'sticky'], metadata: 's' })
   const protocols = ['range', 'sticky'].map((name) => ({ name, metadata: bytes('s') }))
   const member = { memberId: memberId!, groupInstanceId: 'i', clientId: 'client', clientHost: '/127.0.0.1' }
-  assert.deepEqual(convertibleMembers(harness.group), [
+  assert.deepEqual(convertibleMembers(fixture.group), [
     {
       ...member,
       rebalanceTimeoutMs: 60_000,
@@ -23,7 +23,7 @@ test('a group tells what is known of its members, in a generation and before the
       assignment: bytes('for 0'),
     },
   ])
-  const early = new ClassicHarness()
+  const early = new ClassicFixture()
   early.enter({ metadata: 'e' })
   assert.deepEqual(
     convertibleMembers(early.group).map(({ subscription, assignment }) => [`${subscription}`, assignment.length]),
@@ -32,20 +32,20 @@ test('a group tells what is known of its members, in a generation and before the
 })
 
 test('waiting members of a replaced group are told to join again; if the replacement is refused, they wait on', () => {
-  const harness = new ClassicHarness()
-  const [leader, follower] = harness.stable({}, {})
-  const joining = harness.join({ memberId: leader! })
-  const { answers, cancelled } = whenReplaced(harness.group)
+  const fixture = new ClassicFixture()
+  const [leader, follower] = fixture.stable({}, {})
+  const joining = fixture.join({ memberId: leader! })
+  const { answers, cancelled } = whenReplaced(fixture.group)
   assert.deepEqual(
     answers.map(({ reply }) => (reply as { errorCode: number }).errorCode),
     [27],
   )
-  for (const key of harness.transcript.timers.keys()) assert.ok(cancelled.includes(key), key)
-  harness.join({ memberId: follower! })
+  for (const key of fixture.transcript.timers.keys()) assert.ok(cancelled.includes(key), key)
+  fixture.join({ memberId: follower! })
   assert.equal(joining.reply.generationId, 2)
 })
 
-function converted(harness: ClassicHarness) {
+function converted(fixture: ClassicFixture) {
   const terms = { rebalanceTimeoutMs: 50_000, sessionTimeoutMs: 9000 }
   const protocols = [{ name: 'range', metadata: bytes('m') }]
   const members = ['a', 'b'].map((memberId) => ({
@@ -58,59 +58,59 @@ function converted(harness: ClassicHarness) {
     assignment: bytes(`for ${memberId}`),
   }))
   const made = classicGroupOf(
-    { groupId: GROUP_ID, environment: harness.environment, generation: 7, members },
-    harness.nowMs,
+    { groupId: GROUP_ID, environment: fixture.environment, generation: 7, members },
+    fixture.nowMs,
   )
   // The machine expects the group that a step has made.
-  const groups = harness.transcript.subject.groups as Map<string, AnyGroup>
+  const groups = fixture.transcript.subject.groups as Map<string, AnyGroup>
   groups.set(GROUP_ID, made.group)
   return made
 }
 
 test('a group that is made of members is stable in their generation, until the next coordinator rebalances it', () => {
-  const harness = new ClassicHarness()
-  const made = converted(harness)
-  harness.transcript.run(step({ records: [made.record] }))
-  assert.equal(harness.heartbeat('b', 7), 'NONE')
-  assert.equal(harness.sync({ memberId: 'b', generation: 7 }).reply.assignment.toString(), 'for b')
-  harness.failOver()
-  assert.deepEqual(harness.timers(), { a: 9000, b: 9000, join: 50_000 })
-  assert.equal(harness.heartbeat('b', 7), 'REBALANCE_IN_PROGRESS')
-  assert.equal(harness.group.leaderId, 'a')
+  const fixture = new ClassicFixture()
+  const made = converted(fixture)
+  fixture.transcript.run(step({ records: [made.record] }))
+  assert.equal(fixture.heartbeat('b', 7), 'NONE')
+  assert.equal(fixture.sync({ memberId: 'b', generation: 7 }).reply.assignment.toString(), 'for b')
+  fixture.failOver()
+  assert.deepEqual(fixture.timers(), { a: 9000, b: 9000, join: 50_000 })
+  assert.equal(fixture.heartbeat('b', 7), 'REBALANCE_IN_PROGRESS')
+  assert.equal(fixture.group.leaderId, 'a')
 })
 
 test('a group that is made because somebody left rebalances at once', () => {
-  const harness = new ClassicHarness()
-  const made = converted(harness)
-  harness.transcript.run({ ...made.startRebalancing(harness.nowMs), records: [made.record] })
+  const fixture = new ClassicFixture()
+  const made = converted(fixture)
+  fixture.transcript.run({ ...made.startRebalancing(fixture.nowMs), records: [made.record] })
   assert.equal(decodeGroupRecord(made.record)?.type, 'groupMetadata')
-  assert.deepEqual(harness.timers(), { a: 9000, b: 9000, join: 50_000 })
-  assert.equal(harness.heartbeat('a', 7), 'REBALANCE_IN_PROGRESS')
-  const joined = ['a', 'b'].map((memberId) => harness.join({ memberId }))
+  assert.deepEqual(fixture.timers(), { a: 9000, b: 9000, join: 50_000 })
+  assert.equal(fixture.heartbeat('a', 7), 'REBALANCE_IN_PROGRESS')
+  const joined = ['a', 'b'].map((memberId) => fixture.join({ memberId }))
   assert.deepEqual(joined.map(errorOf), ['NONE', 'NONE'])
-  assert.equal(harness.group.generation, 8)
+  assert.equal(fixture.group.generation, 8)
 })
 
 test('a rebalance does not start if one has begun already, or if no member is left', () => {
-  const harness = new ClassicHarness()
-  const made = converted(harness)
-  harness.transcript.run(step({ records: [made.record] }))
-  const newcomer = harness.join({ apiVersion: 3 })
-  harness.transcript.run(made.startRebalancing(harness.nowMs))
-  assert.equal(harness.group.state(), 'PreparingRebalance')
-  assert.ok(Object.values(harness.timers()).includes(300_000), 'the newcomer has its first join still')
-  harness.leave({ memberId: 'a' }, { memberId: 'b' })
+  const fixture = new ClassicFixture()
+  const made = converted(fixture)
+  fixture.transcript.run(step({ records: [made.record] }))
+  const newcomer = fixture.join({ apiVersion: 3 })
+  fixture.transcript.run(made.startRebalancing(fixture.nowMs))
+  assert.equal(fixture.group.state(), 'PreparingRebalance')
+  assert.ok(Object.values(fixture.timers()).includes(300_000), 'the newcomer has its first join still')
+  fixture.leave({ memberId: 'a' }, { memberId: 'b' })
   assert.equal(newcomer.reply.generationId, 8)
-  harness.leave({ memberId: newcomer.reply.memberId })
-  harness.transcript.run(made.startRebalancing(harness.nowMs))
-  assert.equal(harness.group.state(), 'Empty')
+  fixture.leave({ memberId: newcomer.reply.memberId })
+  fixture.transcript.run(made.startRebalancing(fixture.nowMs))
+  assert.equal(fixture.group.state(), 'Empty')
 })
 
 test('a removed group writes nothing, even if a rebalance was still to begin', () => {
-  const harness = new ClassicHarness()
-  const made = converted(harness)
-  harness.transcript.run(step({ records: [made.record] }))
-  harness.transcript.run(step({ records: made.group.tombstones() }))
+  const fixture = new ClassicFixture()
+  const made = converted(fixture)
+  fixture.transcript.run(step({ records: [made.record] }))
+  fixture.transcript.run(step({ records: made.group.tombstones() }))
   assert.equal(made.group.state(), 'Dead')
-  assert.deepEqual(made.startRebalancing(harness.nowMs), step())
+  assert.deepEqual(made.startRebalancing(fixture.nowMs), step())
 })

@@ -1,13 +1,13 @@
 /**
  * Random lives of a group: members that come with random protocols, time out, leave, return, ask twice; appends that are
- * refused; fail-overs. After every event the harness checks the group's invariants and that no ticket is forgotten or
+ * refused; fail-overs. After every event the fixture checks the group's invariants and that no ticket is forgotten or
  * answered twice. Here is checked what clients and the log see over time.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { errorName } from '@ottla/protocol'
-import { ClassicHarness, type JoinParts } from '../testing/classic-fixture.ts'
+import { ClassicFixture, type JoinParts } from '../testing/classic-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
@@ -92,7 +92,7 @@ class Client {
 }
 
 class Life {
-  readonly harness = new ClassicHarness()
+  readonly fixture = new ClassicFixture()
   readonly clients = Array.from({ length: CLIENTS }, (_, index) => new Client(index))
   #generation = 0
   #loggedGeneration = 0
@@ -102,23 +102,23 @@ class Life {
     this.#do(one)
     for (const each of this.clients) each.listen()
     this.#checkGenerations(one.kind === 'failOver')
-    if (this.harness.hasGroup) this.#checkGroup()
+    if (this.fixture.hasGroup) this.#checkGroup()
   }
 
   #do(one: Act): void {
-    const { harness } = this
+    const { fixture } = this
     switch (one.kind) {
       case 'advance':
-        return harness.advance(one.ms)
+        return fixture.advance(one.ms)
       case 'refuse':
-        return harness.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+        return fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
       case 'failOver':
         return this.#failOver()
       case 'settle':
         return this.settle()
       case 'lowerLimit':
       case 'raiseLimit':
-        harness.environment.changedSettings = { maxSize: one.kind === 'lowerLimit' ? 2 : 100 }
+        fixture.environment.changedSettings = { maxSize: one.kind === 'lowerLimit' ? 2 : 100 }
         return
       default:
         return this.#doOf(this.clients[one.client]!, one)
@@ -141,8 +141,8 @@ class Life {
 
   /** A generation that was not written is not known to the next coordinator, nor asked about here. */
   #failOver(): void {
-    this.harness.failOver()
-    const generation = this.harness.hasGroup ? this.harness.group.generation : -1
+    this.fixture.failOver()
+    const generation = this.fixture.hasGroup ? this.fixture.group.generation : -1
     for (const each of this.clients) {
       each.listen()
       each.generation = Math.min(each.generation, generation)
@@ -150,18 +150,18 @@ class Life {
   }
 
   #doOf(who: Client, one: Act & { client: number }): void {
-    const { harness } = this
+    const { fixture } = this
     const { memberId, generation, instanceId } = who
-    if (one.kind === 'join') who.joining = harness.join(joinParts(who, one))
+    if (one.kind === 'join') who.joining = fixture.join(joinParts(who, one))
     else if (one.kind === 'forget') who.forget()
-    else if (one.kind === 'heartbeat') harness.heartbeat(memberId, generation, instanceId ?? null)
+    else if (one.kind === 'heartbeat') fixture.heartbeat(memberId, generation, instanceId ?? null)
     else if (one.kind === 'leave') {
-      harness.leave({ memberId, ...(instanceId === undefined ? {} : { instanceId }) })
+      fixture.leave({ memberId, ...(instanceId === undefined ? {} : { instanceId }) })
       who.forget()
     } else {
       const assignments = Object.fromEntries(who.leads.map((id) => [id, `${generation} for ${id}`]))
       const { protocol } = who
-      who.syncing = harness.sync({
+      who.syncing = fixture.sync({
         memberId,
         generation,
         assignments,
@@ -173,22 +173,22 @@ class Life {
 
   /** A coordinator never goes back, except to what the log says when it takes over; and the log never goes back. */
   #checkGenerations(tookOver: boolean): void {
-    const { harness } = this
-    for (const { generation } of harness.records(this.#recordCount)) {
+    const { fixture } = this
+    for (const { generation } of fixture.records(this.#recordCount)) {
       assert.ok(generation >= this.#loggedGeneration, 'No generation goes back in the log')
       this.#loggedGeneration = generation
     }
-    this.#recordCount = harness.recordCount
-    const generation = harness.hasGroup ? harness.group.generation : 0
+    this.#recordCount = fixture.recordCount
+    const generation = fixture.hasGroup ? fixture.group.generation : 0
     if (tookOver) assert.equal(generation, this.#loggedGeneration)
     else assert.ok(generation >= this.#generation, 'No generation goes back')
     this.#generation = generation
   }
 
   #checkGroup(): void {
-    const state = this.harness.group
+    const state = this.fixture.group
     if (state.phase !== 'Stable') return
-    const [logged] = this.harness.records().slice(-1)
+    const [logged] = this.fixture.records().slice(-1)
     assert.equal(logged!.generation, state.generation, 'A stable generation is in the log')
     for (const { memberId, assignment } of state.members.all()) {
       const row = logged!.members.find((member) => member.memberId === memberId)
@@ -224,15 +224,15 @@ test('after a random run a stable group survives a fail-over unchanged', () => {
       const life = new Life()
       for (const one of acts) {
         life.live(one)
-        if (!life.harness.hasGroup || life.harness.group.state() !== 'Stable') continue
+        if (!life.fixture.hasGroup || life.fixture.group.state() !== 'Stable') continue
         stableCount++
         // A group that is larger than its limit would rebalance as soon as it is loaded.
         life.live({ kind: 'raiseLimit' })
-        const before = life.harness.group.describe()
-        const { leaderId } = life.harness.group
+        const before = life.fixture.group.describe()
+        const { leaderId } = life.fixture.group
         life.live({ kind: 'failOver' })
-        assert.deepEqual(life.harness.group.describe(), before)
-        assert.equal(life.harness.group.leaderId, leaderId)
+        assert.deepEqual(life.fixture.group.describe(), before)
+        assert.equal(life.fixture.group.leaderId, leaderId)
       }
     }),
     { numRuns: 100 },
@@ -245,10 +245,10 @@ test('after a random run the group becomes empty when its members stop, and no r
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const life = new Life()
       for (const one of acts) life.live(one)
-      if (!life.harness.hasGroup) return
-      life.harness.advance(ALL_TIMERS_MS)
-      assert.equal(life.harness.group.state(), 'Empty')
-      assert.deepEqual(life.harness.timers(), {})
+      if (!life.fixture.hasGroup) return
+      life.fixture.advance(ALL_TIMERS_MS)
+      assert.equal(life.fixture.group.state(), 'Empty')
+      assert.deepEqual(life.fixture.timers(), {})
     }),
     { numRuns: 100 },
   )
@@ -260,15 +260,15 @@ test('after a random run correct members reach one stable generation', () => {
       const life = new Life()
       for (const one of acts) life.live(one)
       life.live({ kind: 'raiseLimit' })
-      life.harness.advance(ALL_TIMERS_MS)
-      const { harness, clients } = life
+      life.fixture.advance(ALL_TIMERS_MS)
+      const { fixture, clients } = life
       for (const each of clients) each.forget()
       life.settle()
       // The first time a record may have been refused.
       life.settle()
-      assert.equal(harness.group.state(), 'Stable')
-      assert.equal(harness.group.memberCount(), CLIENTS)
-      assert.deepEqual(new Set(clients.map(({ generation }) => generation)), new Set([harness.group.generation]))
+      assert.equal(fixture.group.state(), 'Stable')
+      assert.equal(fixture.group.memberCount(), CLIENTS)
+      assert.deepEqual(new Set(clients.map(({ generation }) => generation)), new Set([fixture.group.generation]))
     }),
     { numRuns: 100 },
   )

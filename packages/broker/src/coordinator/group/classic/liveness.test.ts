@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { errorName } from '@ottla/protocol'
-import { ClassicHarness } from '../testing/classic-fixture.ts'
+import { ClassicFixture } from '../testing/classic-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
@@ -14,7 +14,7 @@ import type { JoinReply, SyncReply } from './classic-replies.ts'
 const BETWEEN_HEARTBEATS_MS_MAX = 8000
 
 class Consumer {
-  readonly #harness: ClassicHarness
+  readonly #fixture: ClassicFixture
   memberId = ''
   generation = -1
   #joining: TestTicket<JoinReply> | null = null
@@ -23,8 +23,8 @@ class Consumer {
   #isWritten = false
   isStable = false
 
-  constructor(harness: ClassicHarness) {
-    this.#harness = harness
+  constructor(fixture: ClassicFixture) {
+    this.#fixture = fixture
   }
 
   /** Whatever is next for it to do; each event lets all consumers do this. */
@@ -39,13 +39,13 @@ class Consumer {
   }
 
   leave(): void {
-    if (this.isStable) this.#harness.leave({ memberId: this.memberId })
+    if (this.isStable) this.#fixture.leave({ memberId: this.memberId })
     if (this.isStable) this.#forget()
   }
 
   #join(): void {
     this.isStable = false
-    this.#joining = this.#harness.join({ memberId: this.memberId })
+    this.#joining = this.#fixture.join({ memberId: this.memberId })
   }
 
   #joined(reply: JoinReply): void {
@@ -58,7 +58,7 @@ class Consumer {
     this.memberId = memberId
     this.generation = generationId!
     const assignments = Object.fromEntries(leader === memberId ? members.map((each) => [each.memberId, 'some']) : [])
-    this.#syncing = this.#harness.sync({ memberId, generation: this.generation, assignments })
+    this.#syncing = this.#fixture.sync({ memberId, generation: this.generation, assignments })
   }
 
   #synced({ errorCode }: SyncReply): void {
@@ -69,7 +69,7 @@ class Consumer {
   }
 
   #beat(): void {
-    const error = this.#harness.heartbeat(this.memberId, this.generation)
+    const error = this.#fixture.heartbeat(this.memberId, this.generation)
     if (error === 'UNKNOWN_MEMBER_ID') this.#thrownOut()
     if (error !== 'NONE') this.#join()
   }
@@ -101,26 +101,26 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('leave' as const, 'come', 'refuse', 'failOver') }) },
 )
 
-function live(harness: ClassicHarness, consumers: Consumer[], { kind, ...more }: Act): void {
-  if (kind === 'time') harness.advance((more as { ms: number }).ms)
-  else if (kind === 'refuse') harness.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
-  else if (kind === 'failOver') harness.failOver()
-  else if (kind === 'come' && consumers.length < 6) consumers.push(new Consumer(harness))
+function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }: Act): void {
+  if (kind === 'time') fixture.advance((more as { ms: number }).ms)
+  else if (kind === 'refuse') fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  else if (kind === 'failOver') fixture.failOver()
+  else if (kind === 'come' && consumers.length < 6) consumers.push(new Consumer(fixture))
   else if (kind === 'leave') consumers.at(-1)!.leave()
 }
 
 test('correct members are never removed, and all reach one generation', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
-      const harness = new ClassicHarness()
-      const consumers = [new Consumer(harness), new Consumer(harness)]
+      const fixture = new ClassicFixture()
+      const consumers = [new Consumer(fixture), new Consumer(fixture)]
       for (const each of acts) {
-        live(harness, consumers, each)
+        live(fixture, consumers, each)
         for (const consumer of consumers) consumer.act()
       }
-      harness.transcript.refuseNext(null)
+      fixture.transcript.refuseNext(null)
       for (let rounds = 0; rounds < 60; rounds++) {
-        harness.advance(3000)
+        fixture.advance(3000)
         for (const consumer of consumers) consumer.act()
       }
       assert.ok(consumers.every(({ isStable }) => isStable))

@@ -1,6 +1,6 @@
 /**
  * For the tests of this folder: a group machine with one classic group, driven like the runtime does, and requests with
- * default fields. After each event the harness checks the invariants of the group; see `check`.
+ * default fields. After each event the fixture checks the invariants of the group; see `check`.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorName } from '@ottla/protocol'
@@ -49,7 +49,7 @@ export interface SyncParts {
   readonly apiVersion?: number
 }
 
-export class ClassicHarness {
+export class ClassicFixture {
   readonly environment = new TestEnvironment()
   readonly transcript: Transcript<GroupMachine>
   readonly #parkable: TestTicket<never>[] = []

@@ -29,7 +29,7 @@ export interface CommitText {
   readonly connectionId?: number
 }
 
-export class GroupMachineHarness {
+export class GroupMachineFixture {
   readonly environment = new TestEnvironment()
   readonly transcript: Transcript<GroupMachine>
 

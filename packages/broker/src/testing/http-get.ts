@@ -1,17 +1,6 @@
-/** For tests of any level: a broker in memory behind real sockets, its operator's endpoint, and configurations. */
+/** A minimal HTTP client for tests of a broker's HTTP listener. */
 import { deferred } from '@ottla/base'
 import { type Network, NodeNetwork } from '@ottla/base/network'
-import { Broker } from '../broker.ts'
-import type { BrokerConfig } from '../config.ts'
-import { configFor, type StartOptions } from '../start-options.ts'
-
-export function memoryBroker(options: Pick<StartOptions, 'settings' | 'http' | 'services'> = {}): Promise<Broker> {
-  return Broker.start({ storage: 'memory', port: 0, ...options })
-}
-
-export function brokerConfig(settings: { readonly [name: string]: string } = {}): BrokerConfig {
-  return configFor({ settings }).config
-}
 
 export interface HttpReply {
   readonly status: number

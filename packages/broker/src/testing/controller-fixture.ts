@@ -1,4 +1,4 @@
-/** For tests: the metadata layer of a single broker, with a store in memory. Everything else is real. */
+/** A real controller and broker registrations over a metadata store in memory. It starts no broker. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -12,7 +12,7 @@ import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { Registration } from '../cluster/membership/registration.ts'
 import { type BrokerConfig, dynamicOverrides, loadConfig } from '../config.ts'
 
-export interface OneBroker extends AsyncDisposable {
+export interface ControllerFixture extends AsyncDisposable {
   readonly brokerId: number
   readonly store: MemoryStore
   readonly faults: MemoryFaults
@@ -56,7 +56,7 @@ export const equalLogs: ControllerOptions['replicaLogs'] = {
 const fail = (error: unknown): void => assert.fail(String(error))
 
 /** Broker 1 is elected and registered; `others` are registered beside it. */
-export async function oneBroker(
+export async function controllerFixture(
   options: {
     store?: MemoryStore
     settings?: { [key: string]: string }
@@ -64,7 +64,7 @@ export async function oneBroker(
     /** Left out: all live replicas have the same records. */
     replicaLogs?: ControllerOptions['replicaLogs']
   } = {},
-): Promise<OneBroker> {
+): Promise<ControllerFixture> {
   const faults: MemoryFaults = {}
   const store = options.store ?? new MemoryStore({ faults })
   const written = loadConfig({ overrides: options.settings ?? {} }).config

@@ -1,5 +1,5 @@
 /**
- * For tests of the group handlers: a broker in memory whose groups are loaded, and the most frequent requests to it.
+ * For tests of the group handlers: a `BrokerFixture` whose groups are loaded, and the most frequent requests to it.
  */
 import assert from 'node:assert/strict'
 import { errorName } from '@ottla/protocol'
@@ -9,13 +9,13 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
-import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import type { Broker } from '../broker.ts'
 import type { BrokerParts } from '../handlers/request/broker-parts.ts'
-import { memoryBroker } from './memory-broker.ts'
-import { RawClient } from './raw-client.ts'
+import { BrokerFixture, type Settings } from './broker-fixture.ts'
+import type { RawClient } from './raw-client.ts'
 
 const ROUNDS_MAX = 10_000
+/** The first rebalance of a group ends with a timer, also without an initial delay. */
+const CLIENT = { host: '127.0.0.1', firesDueTimers: true }
 
 /** For handlers that must not call the coordinator: every call fails. */
 export const NOBODY = { groups: {} as BrokerParts['groups'] }
@@ -26,27 +26,25 @@ export function groupsIn(machine: object): BrokerParts['groups'] {
   return { ask: call, read: call } as never
 }
 
-export class GroupBroker implements AsyncDisposable {
-  readonly broker: Broker
+export class GroupFixture implements AsyncDisposable {
+  readonly base: BrokerFixture
   readonly client: RawClient
   /** The id of topic `t`, which has four partitions. */
   readonly topicId: string
 
-  private constructor(parts: { broker: Broker; client: RawClient; topicId: string }) {
-    this.broker = parts.broker
+  private constructor(parts: { base: BrokerFixture; client: RawClient; topicId: string }) {
+    this.base = parts.base
     this.client = parts.client
     this.topicId = parts.topicId
   }
 
-  static async open(settings: { readonly [name: string]: string } = {}): Promise<GroupBroker> {
-    const broker = await memoryBroker({ settings: { 'group.initial.rebalance.delay.ms': '0', ...settings } })
-    const client = await RawClient.connect(broker.port)
-    const topics = [{ name: 't', numPartitions: 4, replicationFactor: 1, assignments: [], configs: [] }]
-    const created = await client.ask(CreateTopics, 7, { topics, timeoutMs: 10_000, validateOnly: false })
-    const harness = new GroupBroker({ broker, client, topicId: created.topics[0]!.topicId })
+  static async open(settings: Settings = {}): Promise<GroupFixture> {
+    const base = await BrokerFixture.start({ settings: { 'group.initial.rebalance.delay.ms': '0', ...settings } })
+    const client = await base.connect(CLIENT)
+    const fixture = new GroupFixture({ base, client, topicId: await base.createTopic(client, 't', { partitions: 4 }) })
     await client.ask(FindCoordinator, 4, { coordinatorKeys: ['g'] })
-    await harness.loaded()
-    return harness
+    await fixture.loaded()
+    return fixture
   }
 
   /** Waits until every partition of `__consumer_offsets` is loaded. */
@@ -106,7 +104,7 @@ export class GroupBroker implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.client[Symbol.dispose]()
-    await this.broker[Symbol.asyncDispose]()
+    await this.base[Symbol.asyncDispose]()
   }
 }
 
