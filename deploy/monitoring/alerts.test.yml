@@ -118,6 +118,6 @@ tests:
           - exp_labels: { severity: page, instance: a, path: /data, reason: committed }
             exp_annotations:
               summary: a has truncated committed records that their leader lacks, and has saved a copy
-              action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/production.md.
+              action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
       - eval_time: 5m
         alertname: OttlaCommittedRecordsTruncated

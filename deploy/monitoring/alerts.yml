@@ -55,7 +55,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has truncated {{ $labels.reason }} records that their leader lacks, and has saved a copy"
-          action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/production.md.
+          action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0
         for: 5m
@@ -89,7 +89,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          action: Free space before the logs fail. docs/operate/production.md has the commands.
+          action: Free space before the logs fail. docs/operate/troubleshooting.md has the commands.
       # The lag of NAME.retry-dead is the number of dead jobs of a queue.
       - alert: OttlaGroupStuck
         expr: changes(kafka_consumergroup_current_offset[5m]) == 0 and min_over_time(kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"}[5m]) > 0
