@@ -90,7 +90,7 @@ const PAGES: readonly Page[] = [
     title: 'Brokers',
     about: 'Brokers in the process of a program. For tests see [testing.md](../../develop/testing.md).',
     module: 'ottla/broker',
-    holds: ['packages/broker/', 'packages/storage/', 'packages/metadata/'],
+    holds: ['packages/broker/', 'packages/storage/', 'packages/metadata/', 'packages/config/'],
   },
   {
     file: 'testing.md',

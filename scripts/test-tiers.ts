@@ -40,7 +40,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // No child process and no other host, which test-hermetic.ts enforces.
   unit: [
     { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
-    { name: 'storage', files: ['packages/storage/src/**/*', `${BROKER}/testing/**/*`] },
+    { name: 'storage, config', files: ['packages/{storage,bucket,config}/src/**/*', `${BROKER}/testing/**/*`] },
     { name: 'broker: coordinators', files: [`${BROKER}/{coordinator,share-partition}/**/*`] },
     { name: 'broker: whole', files: [`${BROKER}/*`, `${BROKER}/{integration,lifecycle}/*`] },
     {

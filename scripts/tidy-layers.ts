@@ -12,15 +12,17 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   storage: ['base', 'protocol'],
   metadata: ['base', 'protocol'],
   client: ['base', 'protocol', 'schemas'],
-  broker: ['base', 'protocol', 'storage', 'metadata', 'client'],
+  config: ['base', 'protocol', 'metadata'],
+  bucket: ['base', 'protocol', 'storage', 'metadata', 'config'],
+  broker: ['base', 'protocol', 'storage', 'metadata', 'config', 'client'],
   insight: ['base', 'protocol', 'schemas', 'client'],
   service: ['base', 'protocol', 'client'],
   console: ['base', 'protocol', 'client', 'insight', 'service'],
-  server: ['base', 'protocol', 'metadata', 'client', 'broker', 'service', 'console'],
-  cli: ['base', 'storage', 'client', 'broker', 'insight', 'server'],
+  server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console'],
+  cli: ['base', 'storage', 'config', 'bucket', 'client', 'insight', 'server'],
   nestjs: ['base', 'protocol', 'client'],
-  testing: ['base', 'protocol', 'metadata', 'client', 'broker'],
-  ottla: ['protocol', 'schemas', 'client', 'broker'],
+  testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker'],
+  ottla: ['protocol', 'schemas', 'config', 'client', 'broker'],
 }
 
 /** Not part of the npm package. They may import all product packages, and of each other only `SHARED_SUPPORT`. */
@@ -56,10 +58,9 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   ],
   'packages/metadata/src/': ['store', 'image'],
   'packages/broker/src/': [
-    'config',
     'cluster security quotas',
     'partition',
-    'bucket coordinator share-partition telemetry link',
+    'coordinator share-partition telemetry link',
     'handlers',
     'network metrics',
     'lifecycle',
@@ -118,13 +119,13 @@ function layerViolation(from: string, target: string): string | null {
   return null
 }
 
-/** `lifecycle/` and the files directly in the broker's `src` assemble the other folders, which may import only `config.ts` of them. */
+/** `lifecycle/` and the files directly in the broker's `src` assemble the other folders. */
 function brokerViolation(from: string, target: string): string | null {
   const folder = folderIn(BROKER, from)
   if (folder === null) return null
   if (layerOf(LAYERS[BROKER]!, folder) < 0) return `folder "${folder}" is missing in scripts/tidy-layers.ts`
   if (packageOf(target) === 'client' && !CONNECTING.includes(folder)) return `${folder}/ may not open connections`
-  const isAssembly = target.startsWith(BROKER) && folderIn(BROKER, target) === null && target !== `${BROKER}config.ts`
+  const isAssembly = target.startsWith(BROKER) && folderIn(BROKER, target) === null
   return isAssembly && folder !== 'lifecycle' ? `${folder}/ may not import ${target}` : null
 }
 

@@ -63,7 +63,7 @@ describe('layers', () => {
     ['packages/broker/src/network/a.ts', '../metrics/b.ts'],
     ['packages/broker/src/cluster/controller/a.ts', '../membership/b.ts'],
     ['packages/broker/src/handlers/a.ts', '../broker.ts'],
-    ['packages/broker/src/utils/a.ts', '../config/b.ts'],
+    ['packages/broker/src/utils/a.ts', '../security/b.ts'],
     ['packages/bench/src/a.ts', '../../../tests/e2e/b.ts'],
     ['packages/unknown/src/a.ts', '@ottla/base'],
   ]
@@ -86,7 +86,7 @@ describe('layers', () => {
     ['packages/broker/src/partition/a.test.ts', '@ottla/client/testing/fake-broker.ts'],
     ['packages/broker/src/testing/a.ts', '../handlers/b.ts'],
     ['packages/broker/src/partition/partitions.ts', './maintenance/b.ts'],
-    ['packages/broker/src/security/a.ts', '../config.ts'],
+    ['packages/broker/src/security/a.ts', '@ottla/config'],
     ['packages/broker/src/broker.ts', './network/b.ts'],
     ['packages/bench/src/a.ts', '../../../tests/support/b.ts'],
     ['tests/e2e/a.ts', '@ottla/broker/testing/raw-client.ts'],

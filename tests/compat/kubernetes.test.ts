@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { settingsFromEnvironment } from '@ottla/broker/options'
+import { settingsFromEnvironment } from '@ottla/config'
 import { needs } from '../support/debian.ts'
 import { PYTHON, REPOSITORY, run } from '../support/processes.ts'
 

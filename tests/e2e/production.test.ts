@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parseProperties } from '@ottla/base'
-import { loadConfig } from '@ottla/broker/options'
+import { loadConfig } from '@ottla/config'
 import { REPOSITORY } from '../support/processes.ts'
 
 const PAGE = readFileSync(`${REPOSITORY}docs/operate/production.md`, 'utf8')

@@ -4,8 +4,8 @@
  */
 
 import { TaskHealth } from '@ottla/base/logging'
+import type { IgnoredKey } from '@ottla/config'
 import { verifyImage } from '@ottla/metadata'
-import type { IgnoredKey } from './config.ts'
 import { portsFor } from './default-ports.ts'
 import { type ForwardedPrincipal, signPrincipal } from './handlers/request/forwarded-principal.ts'
 import { BrokerLifetime } from './lifecycle/lifetime.ts'

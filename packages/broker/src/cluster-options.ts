@@ -6,8 +6,8 @@
  *   <data>/broker-1 …        the log directory of each broker
  */
 import type { Disk } from '@ottla/base/disk'
+import { ConfigError, isEveryAddress, type Listener, metadataStorePlace, problemBetweenBrokers } from '@ottla/config'
 import type { MetadataStore } from '@ottla/metadata'
-import { ConfigError, isEveryAddress, type Listener, metadataStorePlace, problemBetweenBrokers } from './config.ts'
 import { portsFor } from './default-ports.ts'
 import { directoryOfBroker, isOfSeveral, lockOrExplain, refuseOneAlone } from './partition/storage/log-directories.ts'
 import { bracketed, configFor, type StartOptions } from './start-options.ts'

@@ -7,10 +7,10 @@ import { listenAddress, NodeNetwork } from '@ottla/base/network'
 import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
 import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
+import { type EtcdPlace, metadataStorePlace } from '@ottla/config'
 import { SUPPORTED_FEATURES } from '@ottla/metadata'
 import { StoreThread } from '@ottla/metadata/thread'
 import { TailBudget } from '@ottla/storage'
-import { type EtcdPlace, metadataStorePlace } from './config.ts'
 import type { BrokerPorts, StartOptions, ThreadPorts } from './start-options.ts'
 
 export function portsFor(options: StartOptions): BrokerPorts {
@@ -50,7 +50,7 @@ function openThreads({ disk, clock, timers }: ThreadPorts): Threads {
 
 /** Loaded here only: most brokers have no object store. */
 async function openObjects(place: string) {
-  const { openConfiguredObjects } = await import('./configured-objects.ts')
+  const { openConfiguredObjects } = await import('@ottla/config/object-store')
   return openConfiguredObjects(place)
 }
 

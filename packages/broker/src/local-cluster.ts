@@ -4,6 +4,7 @@
  * the process ends, all of them end. `ottla start --brokers N` gives each broker a process of its own.
  */
 import { type Deferred, deferred } from '@ottla/base'
+import { ConfigError } from '@ottla/config'
 import { StoreView } from '@ottla/metadata/memory'
 import { Broker } from './broker.ts'
 import {
@@ -15,7 +16,6 @@ import {
   optionsOfBroker,
   optionsOnEtcd,
 } from './cluster-options.ts'
-import { ConfigError } from './config.ts'
 import { portsFor } from './default-ports.ts'
 
 export type { LocalClusterOptions }

@@ -9,9 +9,6 @@ import type { ObjectStore } from '@ottla/base/objects'
 import type { Probes } from '@ottla/base/probes'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
-import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
-import type { TailBudget } from '@ottla/storage'
-import type { JournalLimits } from '@ottla/storage/journal'
 import {
   type BrokerConfig,
   ConfigError,
@@ -21,7 +18,10 @@ import {
   type Listener,
   type LoadedConfig,
   loadConfig,
-} from './config.ts'
+} from '@ottla/config'
+import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
+import type { TailBudget } from '@ottla/storage'
+import type { JournalLimits } from '@ottla/storage/journal'
 
 export interface StartOptions {
   /** `memory` uses no disk, and all records are gone when the process ends: for tests. */

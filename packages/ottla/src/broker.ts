@@ -8,4 +8,4 @@
  */
 export { Broker, type StartOptions } from '@ottla/broker'
 export { LocalCluster, type LocalClusterOptions } from '@ottla/broker/local-cluster'
-export { ConfigError } from '@ottla/broker/options'
+export { ConfigError } from '@ottla/config'

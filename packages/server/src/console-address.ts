@@ -1,16 +1,7 @@
 /** Logs where the console of `ottla start` is. Without `--http` it also opens a port that only this machine can reach. */
 import { type Connection, NetworkError, NodeNetwork } from '@ottla/base/network'
-import {
-  type BrokerConfig,
-  BrowserConnections,
-  bracketed,
-  configFor,
-  type HttpServices,
-  isEveryAddress,
-  isLoopback,
-  type Listener,
-  type StartOptions,
-} from '@ottla/broker/options'
+import { BrowserConnections, bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
+import { type BrokerConfig, isEveryAddress, isLoopback, type Listener } from '@ottla/config'
 import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
 

@@ -4,7 +4,8 @@ import { decodeText, nearest, util } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
 import { type LogLevel, NodeLogger } from '@ottla/base/logging'
 import { systemClock } from '@ottla/base/time'
-import { isSecret, type StartOptions, seemsToProtect, settingsFromEnvironment } from '@ottla/broker/options'
+import type { StartOptions } from '@ottla/broker/options'
+import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/config'
 import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
 
@@ -115,7 +116,7 @@ export function enabledServices(values: StartArguments['values']): readonly Serv
 export async function withNamedValues(options: StartOptions): Promise<StartOptions> {
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
-  const { withProvidedValues } = await import('@ottla/broker/options')
+  const { withProvidedValues } = await import('@ottla/config/providers')
   const readFile = (path: string): string => decodeText(new NodeDisk().readFile(path)).text
   return withProvidedValues(options, { readFile, environment: process.env })
 }

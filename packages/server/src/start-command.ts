@@ -16,10 +16,10 @@ import {
   brokersFor,
   configFor,
   httpUrl,
-  metadataStorePlace,
   type StartOptions,
   withListenersOfFiles,
 } from '@ottla/broker/options'
+import { metadataStorePlace } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'

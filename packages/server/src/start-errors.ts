@@ -1,8 +1,8 @@
 /** Says why a broker could not start or go on, and chooses the exit code of its process. */
 import { DiskError } from '@ottla/base/disk'
 import { NetworkError } from '@ottla/base/network'
-import { ConfigError } from '@ottla/broker/options'
 import { DuplicateBrokerError, LogDirectoryError, UnregisteredBrokerError } from '@ottla/broker/start-errors'
+import { ConfigError } from '@ottla/config'
 import { DocumentError, StoreBroken, StoreUnavailable, UnsupportedFeatureError } from '@ottla/metadata'
 
 export interface Explanation {

@@ -1,7 +1,7 @@
 /** The options of a test cluster, and the broker settings that make tests fast. */
 import { nearest } from '@ottla/base'
-import { ConfigError } from '@ottla/broker/options'
 import type { NewTopic } from '@ottla/client/admin'
+import { ConfigError } from '@ottla/config'
 import { AT_EACH_ADVANCE_MS } from './test-clock.ts'
 
 /** What `TestCluster.start` takes. */

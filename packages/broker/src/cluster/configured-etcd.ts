@@ -2,8 +2,8 @@
 
 import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
+import type { EtcdPlace } from '@ottla/config'
 import { type EtcdStore, type EtcdStoreOptions, openEtcdStore } from '@ottla/metadata/etcd'
-import type { EtcdPlace } from '../config.ts'
 
 type Ports = Pick<EtcdStoreOptions, 'clock' | 'timers' | 'backgroundThreads' | 'logger'> & { readonly disk: Disk }
 

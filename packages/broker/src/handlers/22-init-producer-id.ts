@@ -3,9 +3,9 @@
  * the next epoch from the coordinator of that id, which fences the producer that had them before.
  */
 
+import type { BrokerConfig } from '@ottla/config'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import type { BrokerConfig } from '../config.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -3,10 +3,10 @@
  * with its source. The documentation of settings is Ottla's own, and is loaded when it is first requested.
  */
 
+import type { ConfigType } from '@ottla/config'
 import { dynamicConfig, topicNameProblem } from '@ottla/metadata'
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
-import type { ConfigType } from '../config.ts'
 import {
   brokerEntries,
   type ConfigEntry,
@@ -54,7 +54,7 @@ export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs>
       ),
     })
     if (!request.includeDocumentation) return describe(() => null)
-    const loading = import('../config/documentation.ts')
+    const loading = import('@ottla/config/documentation')
     return loading.then((module) => describe(module.documentationOf))
   }
   return serve(DescribeConfigs, handle, ({ resources }, { code, message }) => ({

@@ -3,9 +3,9 @@
  * thousands, and a match of a client's pattern may take milliseconds. So they are looked at in slices between the turns of the event loop.
  */
 import { SlicedJobs } from '@ottla/base/time'
+import { clientPattern } from '@ottla/config'
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
-import { clientPattern } from '../config.ts'
 import { TRANSACTION_STATES, type Transaction } from '../coordinator/transaction/transaction.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'

@@ -6,6 +6,7 @@
  * controller, for example, and the controller asks for replicas. No part calls such a function before all are made.
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
+import type { BrokerConfig } from '@ottla/config'
 import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter, topicKey } from '@ottla/metadata'
 import { IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
@@ -17,7 +18,6 @@ import { PeerNetwork } from '../cluster/membership/peer-network.ts'
 import { confirmSession } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
 import { SilentLeaders } from '../cluster/membership/unresponsive-leaders.ts'
-import type { BrokerConfig } from '../config.ts'
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import { ShareOffsets } from '../coordinator/group/share/share-offsets.ts'
 import { BrokerLines } from '../coordinator/runtime/broker-connections.ts'

@@ -4,6 +4,7 @@
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
 import {
   aliveBrokers,
   checkFinalized,
@@ -12,7 +13,6 @@ import {
   type MetadataImage,
   type SupportedFeature,
 } from '@ottla/metadata'
-import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '../config.ts'
 
 /** Of a value in the log: there may be hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100

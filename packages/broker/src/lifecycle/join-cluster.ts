@@ -4,12 +4,12 @@
  */
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
+import { BROKER_KEYS, type BrokerConfig, items } from '@ottla/config'
 import { knowsJournals, newUuid } from '@ottla/metadata'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
 import { Registration } from '../cluster/membership/registration.ts'
-import { BROKER_KEYS, type BrokerConfig, items } from '../config.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { Assembly } from './assembly.ts'

@@ -3,7 +3,7 @@
  * a gigabyte or more. With less, each kind gets an eighth: the other half is for the process at rest, V8's heap and what the
  * allocator keeps. Settings that give a number win.
  */
-import type { BrokerConfig } from '../config.ts'
+import type { BrokerConfig } from '@ottla/config'
 
 const MEBIBYTE = 1_048_576
 const REQUEST_BYTES_DEFAULT = 128 * MEBIBYTE

@@ -6,6 +6,7 @@
 import type { Random } from '@ottla/base'
 import { DiskError, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
+import type { BrokerConfig, LoadedConfig } from '@ottla/config'
 import {
   brokerKey,
   encodeBroker,
@@ -15,7 +16,6 @@ import {
   newUuid,
   StoreUnavailable,
 } from '@ottla/metadata'
-import type { BrokerConfig, LoadedConfig } from '../config.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'

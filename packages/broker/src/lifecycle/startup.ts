@@ -5,6 +5,7 @@
 
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
+import type { LoadedConfig } from '@ottla/config'
 import {
   encodeFirstUser,
   encodeScramUser,
@@ -16,7 +17,6 @@ import {
   scramUserKey,
   untilAvailable,
 } from '@ottla/metadata'
-import type { LoadedConfig } from '../config.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { beginGeneration, openLogs, register } from './join-cluster.ts'

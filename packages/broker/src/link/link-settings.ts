@@ -5,7 +5,7 @@
 import { parseJaas } from '@ottla/base'
 import { type ClientTls, clientTls } from '@ottla/base/tls'
 import type { SaslOptions } from '@ottla/client'
-import { items } from '../config.ts'
+import { items } from '@ottla/config'
 
 type Values = ReadonlyMap<string, string>
 

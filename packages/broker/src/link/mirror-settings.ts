@@ -1,9 +1,8 @@
 /** Which settings a mirror topic takes over from its source. Pure. */
 import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin'
+import { type ConfigKey, canonical, TOPIC_KEYS, violation } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
-import { canonical, violation } from '../config/values.ts'
-import { type ConfigKey, TOPIC_KEYS } from '../config.ts'
 
 /**
  * These decide which records a topic keeps and takes. Their values are taken over also where the source has them from its brokers,

@@ -3,7 +3,7 @@
  * addresses of hosts that have limits by their names, and what the metrics tell of clients that got in or not.
  */
 import { Counter } from '@ottla/base'
-import { type BrokerConfig, configForConnections } from '../config.ts'
+import { type BrokerConfig, configForConnections } from '@ottla/config'
 import { addressKey } from '../security/address-range.ts'
 import { ConnectionRates } from './connection-rates.ts'
 

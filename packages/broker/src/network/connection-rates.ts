@@ -4,7 +4,7 @@
  * monotonic clock.
  */
 import { LayeredMap } from '@ottla/base'
-import type { BrokerConfig } from '../config.ts'
+import type { BrokerConfig } from '@ottla/config'
 import type { EntityQuotas } from '../quotas/client-quotas.ts'
 import { SampledRate } from '../quotas/sampled-rate.ts'
 import { addressKey, isAddress } from '../security/address-range.ts'

@@ -5,7 +5,7 @@ import { DiskError, MemoryDisk } from '@ottla/base/disk'
 import { identityFor, longLived, selfSigned, weakIdentity } from '@ottla/base/testing/certificates.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { ConfigError, loadConfig } from '../config.ts'
+import { ConfigError, loadConfig } from '@ottla/config'
 import { CERTIFICATE_CHECK_MS, CERTIFICATE_SETTLED_MS, ListenerTls } from './listener-tls.ts'
 
 const { key, chain } = selfSigned('first')

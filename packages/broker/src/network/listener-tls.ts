@@ -17,7 +17,7 @@ import {
   TlsSettingsError,
   type TlsSources,
 } from '@ottla/base/tls'
-import { type BrokerConfig, ConfigError } from '../config.ts'
+import { type BrokerConfig, ConfigError } from '@ottla/config'
 import { ANONYMOUS } from '../handlers/request/client-identity.ts'
 import { subjectName } from '../security/distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from '../security/principal-rules.ts'

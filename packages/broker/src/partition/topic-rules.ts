@@ -1,9 +1,9 @@
 /** Translates a topic's effective configuration into the rules for its partitions and logs. Pure. */
 
+import { type BrokerConfig, isDiskless, TopicConfig } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import type { Codec } from '@ottla/protocol/records'
 import type { LogSettings, RetentionRules } from '@ottla/storage'
-import { type BrokerConfig, isDiskless, TopicConfig } from '../config.ts'
 import type { LeaderRules } from './leader/leader-appends.ts'
 import type { RemoteRules } from './remote/remote-records.ts'
 import type { CompactionRules } from './storage/cleanable-log.ts'

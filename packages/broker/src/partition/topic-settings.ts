@@ -1,8 +1,8 @@
 /** Computes the settings of each topic's partitions and logs under the broker's configuration, once for each topic. */
 
+import type { BrokerConfig } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import type { LogSettings } from '@ottla/storage'
-import type { BrokerConfig } from '../config.ts'
 import { logSettings, type PartitionRules, partitionRules } from './topic-rules.ts'
 
 const WHOLE_JITTER = 1

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { loadConfig } from '@ottla/config'
 import type { Acl } from '@ottla/protocol'
-import { loadConfig } from '../config.ts'
 import { AclAuthorizer } from './acl-authorizer.ts'
 
 const ACL: Acl = {

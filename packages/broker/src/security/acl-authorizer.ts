@@ -1,8 +1,8 @@
 /** The authorizer that is switched on by `authorizer.class.name`: its rules follow the access control lists of the image. */
 import { ByteBudget, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import type { BrokerConfig } from '@ottla/config'
 import { type Acl, isOfClients } from '@ottla/protocol'
-import type { BrokerConfig } from '../config.ts'
 import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import { isHostOfClients } from './address-range.ts'
 import type { Authorizer } from './authorizer.ts'

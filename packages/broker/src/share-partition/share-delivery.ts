@@ -1,7 +1,7 @@
 /** What this broker does for share groups as the leader of partitions: their consumers' sessions, and the records that these have. */
 import type { Clock } from '@ottla/base/time'
+import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import { type MetadataImage, partitionCounter } from '@ottla/metadata'
-import { type BrokerConfig, TopicConfig } from '../config.ts'
 import { SessionRoom } from '../quotas/session-capacity.ts'
 import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
 import { ShareCounters } from './share-counters.ts'

@@ -1,9 +1,8 @@
 /** Reads the settings of a share group that the leaders of its partitions need: its own, otherwise those of the broker. */
 
+import type { BrokerConfig } from '@ottla/config'
+import { GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
 import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
-import { groupValue } from '../config/resource-config.ts'
-import { GROUP_RESOURCE_KEYS } from '../config/tables.ts'
-import type { BrokerConfig } from '../config.ts'
 import type { DeliveryRules } from './delivery-types.ts'
 
 export interface ShareSettings extends DeliveryRules {

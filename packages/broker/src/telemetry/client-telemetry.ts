@@ -5,10 +5,10 @@
  * Brokers share nothing: a client that goes on at another broker asks there, and gets the same answer.
  */
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
+import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '@ottla/config'
 import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import { codecOf, crc32c, DecompressionError, decompress, MissingModuleError } from '@ottla/protocol/records'
-import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '../config.ts'
 import type { OtlpReader } from './otlp-metrics.ts'
 import { PushedMetrics } from './pushed-metrics.ts'
 

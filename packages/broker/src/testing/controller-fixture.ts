@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { type BrokerConfig, dynamicOverrides, loadConfig } from '@ottla/config'
 import { type MetadataImage, MetadataWatcher, newUuid, SUPPORTED_FEATURES } from '@ottla/metadata'
 import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
 import type { ControllerClient, RegisterBroker } from '../cluster/commands/controller-client.ts'
@@ -10,7 +11,6 @@ import { Controller, type ControllerOptions } from '../cluster/controller/contro
 import { placeKey } from '../cluster/controller/replica-logs.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { Registration } from '../cluster/membership/registration.ts'
-import { type BrokerConfig, dynamicOverrides, loadConfig } from '../config.ts'
 
 export interface ControllerFixture extends AsyncDisposable {
   readonly brokerId: number

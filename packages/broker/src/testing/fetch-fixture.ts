@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { ByteBudget } from '@ottla/base'
+import type { BrokerConfig } from '@ottla/config'
 import {
   type BrokerRegistration,
   emptyImage,
@@ -13,7 +14,6 @@ import { type ErrorName, errorName, type RequestOf, ZERO_UUID } from '@ottla/pro
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { assignOffset } from '@ottla/protocol/records'
 import { LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import type { BrokerConfig } from '../config.ts'
 import { fetch } from '../handlers/01-fetch.ts'
 import type { FetchResponse } from '../handlers/fetch/fetch-results.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'

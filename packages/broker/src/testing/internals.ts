@@ -10,7 +10,7 @@ export type { FollowedPartition } from '../partition/follower/followed-partition
 export { ReplicaFetcher } from '../partition/follower/replica-fetcher.ts'
 export type { Partition } from '../partition/partition.ts'
 export { LOST_MARKER } from '../partition/partition-transactions.ts'
-export { LEASE_PREFIX } from '../partition/remote/store-lease.ts'
+export { DeletedTopics } from '../partition/remote/deleted-topics.ts'
 export { LOSS_REASONS, TRUNCATED_NAME } from '../partition/storage/truncated-records.ts'
 export { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 export { AclRules } from '../security/acl-rules.ts'

@@ -18,7 +18,7 @@ import {
   stagedTopics,
   stagePartition,
   stageTopic,
-} from '@ottla/broker/bucket'
+} from '@ottla/bucket'
 import { type Client, isRetriable } from '@ottla/client'
 import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin'
 import { type CommandContext, print } from '../context.ts'

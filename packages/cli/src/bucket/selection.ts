@@ -10,8 +10,8 @@ import {
   type RecoveredPartition,
   readPartitions,
   type StoredTopic,
-} from '@ottla/broker/bucket'
-import { openConfiguredObjects } from '@ottla/broker/object-store'
+} from '@ottla/bucket'
+import { openConfiguredObjects } from '@ottla/config/object-store'
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
 import { NotFoundError } from '../exit-codes.ts'

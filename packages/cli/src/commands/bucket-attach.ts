@@ -8,7 +8,7 @@ import {
   readPartitions,
   recoverPartition,
   type StoredTopic,
-} from '@ottla/broker/bucket'
+} from '@ottla/bucket'
 import { describeCluster } from '@ottla/client/admin'
 import { parsePair, UsageError } from '../arguments.ts'
 import { type Attachment, attachAll } from '../bucket/attachment.ts'

@@ -8,7 +8,7 @@ import {
   readPartitions,
   type StoredTopic,
   verifyPartition,
-} from '@ottla/broker/bucket'
+} from '@ottla/bucket'
 import {
   offsetsText,
   openBucket,

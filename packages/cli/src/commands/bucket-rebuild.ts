@@ -2,7 +2,7 @@
 
 import { printable } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
-import { type BucketAccess, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/broker/bucket'
+import { type BucketAccess, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
 import {
   lossText,
   offsetsText,

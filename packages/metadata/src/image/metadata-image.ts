@@ -119,7 +119,7 @@ export interface TopicImage {
   readonly name: string
   /** An internal topic of Kafka, which clients may read but not write. */
   readonly internal: boolean
-  /** The topic's own values. See `config/topic-config.ts` for the effective ones. */
+  /** The topic's own values. See `packages/config/src/topic-config.ts` for the effective ones. */
   readonly configs: ReadonlyMap<string, string>
   /** Dense: `partitions[i].index === i`. */
   readonly partitions: readonly PartitionImage[]

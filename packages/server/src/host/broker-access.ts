@@ -4,15 +4,9 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import type { ClientTls } from '@ottla/base/tls'
-import {
-  type BrokerConfig,
-  bracketed,
-  configFor,
-  type Listener,
-  optionsOfBroker,
-  type StartOptions,
-} from '@ottla/broker/options'
+import { bracketed, configFor, optionsOfBroker, type StartOptions } from '@ottla/broker/options'
 import type { ListenerTls } from '@ottla/broker/tls'
+import type { BrokerConfig, Listener } from '@ottla/config'
 import type { ClusterAddress, ServiceConfig } from '@ottla/service/host'
 import {
   forClients,

@@ -1,6 +1,7 @@
 /** At which listeners people use services, and how they authenticate there. */
 import { parseJaas } from '@ottla/base'
-import { type BrokerConfig, items, type Listener, type StartOptions } from '@ottla/broker/options'
+import type { StartOptions } from '@ottla/broker/options'
+import { type BrokerConfig, items, type Listener } from '@ottla/config'
 import type { SaslMechanism } from '@ottla/service/host'
 
 /** The HTTP endpoint has settings for TLS as if it were a listener with this name. */

@@ -4,7 +4,8 @@
  */
 
 import type { LogLevel } from '@ottla/base/logging'
-import type { IgnoredKey, StartOptions } from '@ottla/broker/options'
+import type { StartOptions } from '@ottla/broker/options'
+import type { IgnoredKey } from '@ottla/config'
 import type { StoreQuestion, StoreReply } from '@ottla/metadata/shared'
 import type { Traffic } from '@ottla/service/host'
 import type { Explanation } from '../start-errors.ts'

@@ -1,13 +1,19 @@
 /** A cluster with one tiered topic, for tests. */
 
 import { seededRandom } from '@ottla/base'
-import { LEASE_PREFIX, type Partition } from '@ottla/broker/testing/internals.ts'
+import type { Partition } from '@ottla/broker/testing/internals.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { DELETED_PREFIX } from '@ottla/storage'
-import { DESCRIPTOR_NAME, MANIFEST_NAME, ManifestObjects, type StoredManifest } from '@ottla/storage/remote'
+import {
+  DESCRIPTOR_NAME,
+  LEASE_PREFIX,
+  MANIFEST_NAME,
+  ManifestObjects,
+  type StoredManifest,
+} from '@ottla/storage/remote'
 import { SimulatedCluster } from '../cluster.ts'
 
 export const TOPIC = 't'

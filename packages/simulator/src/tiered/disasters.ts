@@ -3,11 +3,10 @@
  * is rolled back, objects are lost, a broker is replaced while its old process keeps running, and a copy of the cluster starts beside it.
  */
 
-import { LEASE_PREFIX } from '@ottla/broker/testing/internals.ts'
 import type { Client } from '@ottla/client'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { LEASE_PREFIX, MANIFEST_NAME } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import { copyOf, restore } from '../disk-copy.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'

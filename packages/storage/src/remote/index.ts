@@ -3,7 +3,7 @@ export type { RepeatedRequestsOptions } from './hedged-requests.ts'
 export { type Chapter, MANIFEST_NAME, type Manifest, ManifestError, parseManifest } from './manifest.ts'
 export { ManifestObjects, MissingChapterError, type StoredManifest } from './manifest-objects.ts'
 export { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
-export { chainFrom, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
+export { chainFrom, LEASE_PREFIX, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
 export {
   coveredEndOffset,
   epochsBelow,

@@ -12,6 +12,9 @@ import { epochsBetween, type RemoteSegment, segmentsFrom } from './remote-segmen
 const NAME = /^(\d{20})-(\d+)-[\w-]+\.(segment|chapter|quarantine)$/
 const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
 
+/** The folder with the lease of each cluster that writes to the store. */
+export const LEASE_PREFIX = 'leases/'
+
 /** A `chapter` belongs to the manifest. A `quarantine` is a manifest of the segments that a leader has removed from it. */
 export type ObjectKind = 'segment' | 'chapter' | 'quarantine'
 

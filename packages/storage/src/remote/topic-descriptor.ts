@@ -24,7 +24,7 @@ export interface TopicDescriptor {
 }
 
 export const DESCRIPTOR_NAME = 'topic.json'
-/** In the folder of a topic that `ottla bucket attach` has copied (bucket/staging.ts). */
+/** In the folder of a topic that `ottla bucket attach` has copied (packages/bucket/src/staging.ts). */
 export const ORIGIN_NAME = 'attach.json'
 const VERSION = 1
 const BYTES_MAX = 4 * 1024 * 1024

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { loadConfig } from '@ottla/config'
 import {
   applyRevision,
   brokerDataKey,
@@ -23,7 +24,6 @@ import {
   sessionKey,
   topicKey,
 } from '@ottla/metadata'
-import { loadConfig } from '../../config.ts'
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { planRegisterBroker } from './broker-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'

@@ -1,19 +1,6 @@
 /** Changes the configuration of topics, brokers, groups and client metrics. Pure; Kafka's errors. */
 
 import {
-  type ConfigResourceType,
-  configDocumentKey,
-  createdRevisionOf,
-  dynamicConfig,
-  encodeConfig,
-  encodeTopic,
-  levelForLinks,
-  type MetadataImage,
-  topicKey,
-  topicNameProblem,
-} from '@ottla/metadata'
-import { ProtocolError } from '@ottla/protocol'
-import {
   BROKER_KEYS,
   type BrokerConfig,
   brokenRules,
@@ -32,7 +19,20 @@ import {
   TOPIC_KEYS,
   TopicConfig,
   VALUE_LENGTH_MAX,
-} from '../../config.ts'
+} from '@ottla/config'
+import {
+  type ConfigResourceType,
+  configDocumentKey,
+  createdRevisionOf,
+  dynamicConfig,
+  encodeConfig,
+  encodeTopic,
+  levelForLinks,
+  type MetadataImage,
+  topicKey,
+  topicNameProblem,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ConfigChange } from '../commands/controller-client.ts'
 import { CORDONED_SETTING, EVERY_DIRECTORY } from './cordoned-brokers.ts'
 import { checkInternalPolicy } from './internal-topics.ts'

@@ -8,6 +8,7 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import { repeat, type Timers } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
 import {
   CONTROLLER_KEY,
   controlsAccess,
@@ -21,7 +22,6 @@ import {
   STORE_AWAY_PAUSE_MS,
   StoreUnavailable,
 } from '@ottla/metadata'
-import type { BrokerConfig } from '../../config.ts'
 
 export interface ControllerElectionOptions {
   readonly store: MetadataStore

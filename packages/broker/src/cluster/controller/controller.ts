@@ -11,6 +11,7 @@ import { aborted, assert, deferred, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
   type CommitOutcome,
@@ -23,7 +24,6 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import {
   type AlterConfig,
   type AlterQuotas,

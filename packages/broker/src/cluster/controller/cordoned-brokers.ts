@@ -3,8 +3,8 @@
  * stay, and serve as before.
  */
 
+import { items } from '@ottla/config'
 import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
-import { items } from '../../config/values.ts'
 
 export const CORDONED_SETTING = 'cordoned.log.dirs'
 /** In the setting: all log directories of the broker. */

@@ -6,8 +6,8 @@
  * replica. Replicas on one machine do not help when it fails, so several brokers on one machine count as one.
  */
 
+import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
-import type { BrokerConfig } from '../../config.ts'
 import { placeableBrokers } from './placement.ts'
 
 const REPLICATION_FACTOR = 'default.replication.factor'

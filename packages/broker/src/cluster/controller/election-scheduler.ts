@@ -7,8 +7,8 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type { ElectedPartition, Outcome } from '../commands/controller-client.ts'
 import type { DueElection, Recovery } from './leader-election-plans.ts'
 

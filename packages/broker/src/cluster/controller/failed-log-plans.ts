@@ -10,9 +10,9 @@
  * them, because replicas find out by the epochs of their records where their logs differ.
  */
 
+import type { BrokerConfig } from '@ottla/config'
 import { type MetadataImage, NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type { Outcome } from '../commands/controller-client.ts'
 import type { FailedLog, FailedLogs } from '../commands/partition-commands.ts'
 import { changePartition, lastKnownElrOf, possibleLeaders, withoutEarlierRequests } from './partition-change.ts'

@@ -3,9 +3,9 @@
  * topics are refused, because they would lose what is stored there. Pure.
  */
 import { assert } from '@ottla/base'
+import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { type BrokerConfig, TopicConfig } from '../../config.ts'
 import type { CreateTopic } from '../commands/controller-client.ts'
 
 /**

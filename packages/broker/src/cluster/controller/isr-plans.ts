@@ -1,8 +1,8 @@
 /** AlterPartition (KIP-497, KIP-903): a leader proposes a new ISR. Pure; checks in Kafka's order. */
 
+import type { BrokerConfig } from '@ottla/config'
 import { isEligible, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type { AlteredPartition, AlterIsr, AlterPartitions } from '../commands/partition-commands.ts'
 import { changePartition, withoutEarlierRequests } from './partition-change.ts'
 import { electionRules, PartitionChanges } from './partition-writes.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { loadConfig } from '@ottla/config'
 import type { MetadataImage, PartitionImage } from '@ottla/metadata'
-import { loadConfig } from '../../config.ts'
 import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
 import type { ElectLeaders } from '../commands/controller-client.ts'
 import {

@@ -1,5 +1,6 @@
 /** Leader elections on request (ElectLeaders), the regular election of preferred leaders, and elections that compare logs. Pure. */
 
+import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
   hasLeader,
@@ -11,7 +12,6 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type { ElectedPartition, ElectLeaders } from '../commands/controller-client.ts'
 import { type LivenessOptions, mayComeBack } from './liveness-plans.ts'
 import { changePartition, type ElectionRules, lastKnownElrOf, possibleLeaders } from './partition-change.ts'

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import { loadConfig } from '@ottla/config'
 import {
   applyRevision,
   brokerDataKey,
@@ -22,7 +23,6 @@ import {
   topicKey,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { loadConfig } from '../../config.ts'
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { missingDirectories, planRegisterBroker } from './broker-plans.ts'
 import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness-plans.ts'

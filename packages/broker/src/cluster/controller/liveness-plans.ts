@@ -8,6 +8,7 @@
  */
 
 import { LayeredMap } from '@ottla/base'
+import type { BrokerConfig } from '@ottla/config'
 import {
   type BrokerRegistration,
   brokerDataKey,
@@ -24,7 +25,6 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import { isCordoned } from './cordoned-brokers.ts'
 import { wantedReplicas } from './internal-topics.ts'
 import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'

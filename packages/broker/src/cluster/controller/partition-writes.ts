@@ -1,5 +1,6 @@
 /** Turns changes of single partitions into writes of whole partitions documents, whose revisions are compared. Pure. */
 import { assert } from '@ottla/base'
+import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import {
   type ChangeSet,
   encodePartitions,
@@ -11,7 +12,6 @@ import {
   type TopicImage,
   type Uuid,
 } from '@ottla/metadata'
-import { type BrokerConfig, TopicConfig } from '../../config.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 /** At level 1 or higher, partitions have eligible leader replicas (KIP-966). */

@@ -8,6 +8,7 @@
  * have the last copy of some records.
  */
 
+import type { BrokerConfig } from '@ottla/config'
 import {
   isReassigned,
   type MetadataImage,
@@ -18,7 +19,6 @@ import {
   type TopicImage,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type {
   AlteredReassignment,
   AlterReassignments,

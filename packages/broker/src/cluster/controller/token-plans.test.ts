@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { loadConfig } from '@ottla/config'
 import { emptyImage, type TokenImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { loadConfig } from '../../config.ts'
 import { NAMES_LENGTH_MAX, planCreateToken, RENEWERS_PER_USER_MAX, TOKENS_PER_USER_MAX } from './token-plans.ts'
 
 const ANN = 'User:ann'

@@ -1,8 +1,8 @@
 /** Creates, renews and removes delegation tokens (KIP-48). Pure; Kafka's checks, in its order, and its errors. */
 
+import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, encodeToken, type MetadataImage, type TokenImage, tokenKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import type { AlterToken, CreateToken } from '../commands/controller-client.ts'
 import { cut, type Plan } from './plan.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import { loadConfig } from '@ottla/config'
 import {
   configDocumentKey,
   decodePartitions,
@@ -9,7 +10,6 @@ import {
   type PartitionImage,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { loadConfig } from '../../config.ts'
 import { clusterImage, written } from '../../testing/plan-image.ts'
 import type { CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
 import { type PlanningContext, planCreatePartitions, planCreateTopics } from './topic-plans.ts'

@@ -4,6 +4,18 @@
  */
 
 import {
+  ATTACHMENT,
+  type Attachment,
+  type BrokerConfig,
+  isDiskless,
+  isTieringWanted,
+  parseAttachment,
+  TopicConfig,
+  tieringChangeProblem,
+  topicConfigProblem,
+  VALUE_LENGTH_MAX,
+} from '@ottla/config'
+import {
   type ChangeSet,
   changeSetBytes,
   changeSetOperations,
@@ -29,16 +41,6 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { ATTACHMENT, type Attachment, parseAttachment } from '../../config/tiered-topics.ts'
-import {
-  type BrokerConfig,
-  isDiskless,
-  isTieringWanted,
-  TopicConfig,
-  tieringChangeProblem,
-  topicConfigProblem,
-  VALUE_LENGTH_MAX,
-} from '../../config.ts'
 import type { CreatedTopic, CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
 import { type Bill, charge } from '../commands/mutation-quota.ts'
 import { defaultReplicas, withDefaultMinInSync } from './default-replicas.ts'

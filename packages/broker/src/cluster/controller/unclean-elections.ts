@@ -6,9 +6,9 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import type { BrokerConfig } from '../../config.ts'
 import { type ElectedPartition, type ElectLeaders, notController, type Outcome } from '../commands/controller-client.ts'
 import { isAnswered, planElectLeaders, type Recovery, uncleanQuestions } from './leader-election-plans.ts'
 import type { PartitionChangeCounters } from './partition-change-counters.ts'

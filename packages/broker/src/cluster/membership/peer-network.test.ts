@@ -5,12 +5,12 @@ import { type Connection, MemoryNetwork, NetworkError } from '@ottla/base/networ
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { FakeBroker } from '@ottla/client/testing/fake-broker.ts'
+import type { BrokerLogin } from '@ottla/config'
 import { emptyImage, type SecurityProtocol } from '@ottla/metadata'
 import { errorCode } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
-import type { BrokerLogin } from '../../config.ts'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { LOGIN_AGAIN_MS, PeerNetwork } from './peer-network.ts'
 

@@ -19,6 +19,7 @@ import {
 } from '@ottla/base/network'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
+import type { BrokerLogin } from '@ottla/config'
 import { type BrokerListener, type BrokerRegistration, controlsAccess, type MetadataImage } from '@ottla/metadata'
 import {
   type AnyApi,
@@ -32,7 +33,6 @@ import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { ScramClient, ScramError } from '@ottla/protocol/sasl'
-import type { BrokerLogin } from '../../config.ts'
 import { introduction } from '../commands/introduction.ts'
 
 /** After a refused login, in ms. */

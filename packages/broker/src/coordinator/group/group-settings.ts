@@ -3,11 +3,9 @@
  * (ConfigResource GROUP).
  */
 import { assert } from '@ottla/base'
+import type { BrokerConfig } from '@ottla/config'
+import { assignorName, GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
 import { dynamicConfig, hasShareGroups, hasStreamsGroups, type MetadataImage } from '@ottla/metadata'
-import { assignorName } from '../../config/assignor-names.ts'
-import { groupValue } from '../../config/resource-config.ts'
-import { GROUP_RESOURCE_KEYS } from '../../config/tables.ts'
-import type { BrokerConfig } from '../../config.ts'
 
 /** Named after Kafka's settings, in the same units. */
 export interface GroupSettings {

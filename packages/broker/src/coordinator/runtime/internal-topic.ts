@@ -4,12 +4,12 @@
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
+import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import { automaticTopic } from '../../cluster/controller/internal-topics.ts'
-import type { BrokerConfig } from '../../config.ts'
 import type { Partition } from '../../partition/partition.ts'
 
 export interface InternalTopicOptions {

@@ -1,7 +1,5 @@
 /** The settings of a resource for DescribeConfigs and CreateTopics: value, source, synonyms. */
 
-import type { MetadataImage } from '@ottla/metadata'
-import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
 import {
   BROKER_DYNAMIC_ONLY_KEYS,
   BROKER_KEYS,
@@ -18,7 +16,9 @@ import {
   LINK_RESOURCE_KEYS,
   TOPIC_KEYS,
   TopicConfig,
-} from '../../config.ts'
+} from '@ottla/config'
+import type { MetadataImage } from '@ottla/metadata'
+import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
 
 export interface ConfigEntry {
   readonly key: ConfigKey

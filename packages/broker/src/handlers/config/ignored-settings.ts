@@ -1,6 +1,6 @@
 /** Logs each setting that was accepted but has no effect in Ottla. Otherwise an operator would wait for its effect. */
 import type { Logger } from '@ottla/base/logging'
-import { ignoredBecause, topicSettingIgnoredBecause } from '../../config.ts'
+import { ignoredBecause, topicSettingIgnoredBecause } from '@ottla/config'
 
 export interface AcceptedSettings {
   readonly type: string

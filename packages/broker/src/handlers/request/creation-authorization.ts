@@ -1,7 +1,7 @@
 /** Who may create which topic. Asked by the broker that has the client's request, and again by the controller for a forwarded one. */
 
+import { ATTACHMENT } from '@ottla/config'
 import type { CreateTopic } from '../../cluster/commands/controller-client.ts'
-import { ATTACHMENT } from '../../config/tiered-topics.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'
 

@@ -1,9 +1,9 @@
 /** What the requests about delegation tokens (38 to 41) share. */
 import { timingSafeEqual } from 'node:crypto'
+import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import type { AlterToken } from '../../cluster/commands/controller-client.ts'
-import type { BrokerConfig } from '../../config.ts'
 import { tokenHmac, tokenSecretKey } from '../../security/sasl/scram-credential-lookup.ts'
 import type { BrokerParts } from './broker-parts.ts'
 import { ANONYMOUS } from './client-identity.ts'

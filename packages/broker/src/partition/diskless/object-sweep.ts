@@ -16,6 +16,7 @@
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
+import { isDiskless } from '@ottla/config'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { writerPrefix } from '@ottla/storage'
 import {
@@ -27,7 +28,6 @@ import {
   type Quarantine,
 } from '@ottla/storage/diskless'
 import type { TimedStore } from '@ottla/storage/remote'
-import { isDiskless } from '../../config.ts'
 
 export const QUARANTINE_MS = 3 * 24 * 3_600_000
 /** In one log line. */

@@ -13,6 +13,7 @@ import { type Logger, taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import { JobError, type Threads } from '@ottla/base/threads'
 import { type Clock, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { BROKER_KEYS, type BrokerConfig } from '@ottla/config'
 import { DECOMPRESSED_BYTES_MAX } from '@ottla/protocol/records'
 import {
   type CompactionLimits,
@@ -22,7 +23,6 @@ import {
   type LogDirectoryCheckpoints,
   LogOfflineError,
 } from '@ottla/storage'
-import { BROKER_KEYS, type BrokerConfig } from '../../config.ts'
 import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
 

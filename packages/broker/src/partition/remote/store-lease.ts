@@ -18,9 +18,8 @@ import { bytesSource, hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
-import type { TimedStore } from '@ottla/storage/remote'
+import { LEASE_PREFIX, type TimedStore } from '@ottla/storage/remote'
 
-export const LEASE_PREFIX = 'leases/'
 const VERSION = 1
 /** Enough for 10,000 members. */
 const BYTES_MAX = 256 * 1024

@@ -9,6 +9,7 @@
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Clock } from '@ottla/base/time'
+import { type BrokerConfig, isTieringWanted, TopicConfig } from '@ottla/config'
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
 import {
   DESCRIPTOR_NAME,
@@ -18,7 +19,6 @@ import {
   type TimedStore,
   type TopicDescriptor,
 } from '@ottla/storage/remote'
-import { type BrokerConfig, isTieringWanted, TopicConfig } from '../../config.ts'
 
 export interface TopicCatalogOptions {
   readonly store: Pick<TimedStore, 'list' | 'get' | 'put' | 'isEnding'>

@@ -3,9 +3,9 @@
  * (replica-fetcher.ts). The partition itself handles the fetched records.
  */
 import type { Timer } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
 import { type BrokerListener, endpointOf, type MetadataImage, NO_LEADER } from '@ottla/metadata'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
-import type { BrokerConfig } from '../../config.ts'
 import { ReplicaFetcher, type ReplicaFetcherOptions, type ReplicaFetchSettings } from '../follower/replica-fetcher.ts'
 import { SILENT_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
 import type { Partition } from '../partition.ts'

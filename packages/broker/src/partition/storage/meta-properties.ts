@@ -7,10 +7,9 @@
  * records that only the journal has, and a later replay would bring back records that they have truncated.
  */
 
-import { decodeText } from '@ottla/base'
+import { decodeText, parseProperties } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
-import { parseProperties } from '../../config.ts'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
 /** Written with journals whose entries have no incarnation. */

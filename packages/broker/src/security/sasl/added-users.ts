@@ -7,6 +7,7 @@
  * The rules are Kafka's. In addition, a value between double quotes may have commas.
  */
 import type { Random } from '@ottla/base'
+import { ConfigError } from '@ottla/config'
 import type { ScramUser } from '@ottla/metadata'
 import {
   isScram,
@@ -15,7 +16,6 @@ import {
   type ScramMechanism,
   saltedPassword,
 } from '@ottla/protocol/sasl'
-import { ConfigError } from '../../config.ts'
 import { scramUser } from './scram-users.ts'
 
 const FORM = 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'

@@ -2,9 +2,9 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { parseJaas, type Random } from '@ottla/base'
+import { type BrokerConfig, ConfigError, items } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
 import { isScram } from '@ottla/protocol/sasl'
-import { type BrokerConfig, ConfigError, items } from '../../config.ts'
 import { LoginError, type SaslMechanism } from './mechanism.ts'
 import type { OauthSources } from './oauth/configured-oauth.ts'
 import { scram } from './scram.ts'

@@ -4,6 +4,7 @@
  */
 import { createHmac } from 'node:crypto'
 import type { Random } from '@ottla/base'
+import type { BrokerConfig } from '@ottla/config'
 import type { TokenImage } from '@ottla/metadata'
 import {
   SCRAM_ITERATIONS_MIN,
@@ -12,7 +13,6 @@ import {
   saltedPassword,
   scramCredential,
 } from '@ottla/protocol/sasl'
-import type { BrokerConfig } from '../../config.ts'
 
 export interface TokenLogin {
   /** The name of the user as whom the client is logged in. */

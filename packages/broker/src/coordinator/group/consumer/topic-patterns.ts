@@ -4,9 +4,9 @@
  * internal, and the member whose heartbeat started the resolution may describe it.
  */
 
+import { type ClientPattern, clientPattern, patternSize } from '@ottla/config'
 import type { MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { type ClientPattern, clientPattern, patternSize } from '../../../config.ts'
 import { type BackgroundWork, type Step, step } from '../../runtime/state-machine.ts'
 import type { Caller } from '../group.ts'
 import type { GroupContext } from './consumer-group-context.ts'

@@ -1,8 +1,8 @@
 /** A streams group as StreamsGroupDescribe shows it. */
 
+import { STREAMS_ASSIGNOR } from '@ottla/config'
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
-import { STREAMS_ASSIGNOR } from '../../../config/assignor-names.ts'
 import { configuredOf } from './configured-topology.ts'
 import type { StreamsContext } from './streams-group-context.ts'
 import { phaseOf } from './streams-group-state.ts'

@@ -4,14 +4,21 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import {
+  BrokerFixture,
+  batchOf,
+  fetchOne,
+  NOW_MS,
+  produceOne,
+  type Settings,
+} from '@ottla/broker/testing/broker-fixture.ts'
+import { DeletedTopics } from '@ottla/broker/testing/internals.ts'
+import type { RawClient } from '@ottla/broker/testing/raw-client.ts'
+import { openTieredBroker, TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import { batchBaseOffset, batchesIn, batchRecordCount, endOffsetOf } from '@ottla/protocol/records'
 import { segmentName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
-import { DeletedTopics } from '../partition/remote/deleted-topics.ts'
-import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
-import type { RawClient } from '../testing/raw-client.ts'
-import { openTieredBroker, TIERED_BROKER } from '../testing/tiered-broker.ts'
 import { manifestsIn, objectPart } from './access.ts'
 import {
   ATTACHMENT,
@@ -33,7 +40,7 @@ import {
   stagePartition,
   stageTopic,
   verifyPartition,
-} from './bucket.ts'
+} from './index.ts'
 import { chainOf } from './segment-chain.ts'
 
 const TIERED = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }

@@ -4,7 +4,8 @@ import { decodeText } from '@ottla/base'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
 import type { ObjectStore } from '@ottla/base/objects'
 import { refusalOf } from '@ottla/base/tls'
-import { ConfigError, objectStorePlace } from './config.ts'
+import { ConfigError } from './load.ts'
+import { objectStorePlace } from './object-store-place.ts'
 
 /** Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {

@@ -1,6 +1,6 @@
 /**
  * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of that folder
- * (config/tiered-topics.ts), so no client sees it incomplete. The source is only read.
+ * (packages/config/src/tiered-topics.ts), so no client sees it incomplete. The source is only read.
  *
  * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. The controller deletes it
  * first when it sweeps the folder as that of an unknown topic, so the copy is intact as long as it exists.

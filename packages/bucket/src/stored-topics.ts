@@ -1,6 +1,5 @@
 /** Finds the clusters and topics that an object store has. */
-import { foldersIn, readDescriptor, type TopicDescriptor } from '@ottla/storage/remote'
-import { LEASE_PREFIX } from '../partition/remote/store-lease.ts'
+import { foldersIn, LEASE_PREFIX, readDescriptor, type TopicDescriptor } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 
 export interface StoredTopic {

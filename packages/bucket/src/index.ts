@@ -1,7 +1,6 @@
 /** What `ottla bucket` does with an object store. None of it runs in a broker, or needs one. */
 
-export { ObjectStoreProblem } from '../config/object-store-place.ts'
-export { ATTACHMENT, formatAttachment } from '../config/tiered-topics.ts'
+export { ATTACHMENT, formatAttachment, ObjectStoreProblem } from '@ottla/config'
 export { type BucketAccess, BucketError } from './access.ts'
 export { isPlaceholder } from './added-segments.ts'
 export { type PartitionFolder, readPartition, readPartitions } from './partition-folder.ts'

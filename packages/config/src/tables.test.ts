@@ -43,15 +43,12 @@ test('every topic key is documented, and a name outside of the tables is not', (
 })
 
 test('every setting of a broker is read by code, or has a reason why it has no effect', () => {
-  const code = [new URL('..', import.meta.url), new URL('../../../base/src/network/tls', import.meta.url)].flatMap(
-    (folder) => {
-      const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-      const read = names.filter(
-        (name) => /\.ts$/.test(name) && !/test\.ts$|^testing|config.(broker-keys|doc|unsup)/.test(name),
-      )
-      return read.map((name) => readFileSync(new URL(`${folder.href}/${name}`), 'utf8'))
-    },
-  )
+  const code = ['broker/src', 'config/src', 'base/src/network/tls'].flatMap((path) => {
+    const folder = new URL(`../../${path}/`, import.meta.url)
+    const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    const read = names.filter((name) => /\.ts$/.test(name) && !/test\.ts$|^(testing|broker-keys|doc|unsup)/.test(name))
+    return read.map((name) => readFileSync(new URL(name, folder), 'utf8'))
+  })
   const texts = new Set(code.flatMap((text) => Array.from(text.matchAll(/'([a-z][\w.]+)'/g), ([, name]) => name!)))
   // Such as `${prefix}.num.partitions`.
   const joined = code

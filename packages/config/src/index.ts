@@ -1,0 +1,50 @@
+/** The known settings with their rules (Kafka's and Ottla's own), the given values, and the effective ones. */
+
+export { assignorName, STREAMS_ASSIGNOR } from './assignor-names.ts'
+export {
+  BrokerConfig,
+  CONFIG_SOURCE,
+  type ConfigSetting,
+  type ConfigSource,
+  type DynamicOverrides,
+  NO_OVERRIDES,
+} from './broker-config.ts'
+export { type ClientPattern, clientPattern } from './client-pattern.ts'
+export { configForConnections } from './connection-limits.ts'
+export { brokenRules } from './constraints.ts'
+export { dynamicBrokerKey, dynamicBrokerProblem, dynamicOverrides, isDynamic } from './dynamic-config.ts'
+export { seemsToProtect, settingsFromEnvironment } from './environment.ts'
+export { type BrokerLogin, brokerLogin, problemBetweenBrokers } from './inter-broker-credentials.ts'
+export type { ConfigKey, ConfigType } from './key.ts'
+export { isEveryAddress, isLoopback, type Listener, misleadingAddresses } from './listeners.ts'
+export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './load.ts'
+export { type EtcdPlace, type MetadataStorePlace, metadataStorePlace } from './metadata-store.ts'
+export { ObjectStoreProblem, objectStorePlace } from './object-store-place.ts'
+export { patternSize } from './pattern-size.ts'
+export {
+  clientMetricsConfigProblem,
+  groupConfigProblem,
+  groupValue,
+  linkConfigProblem,
+} from './resource-config.ts'
+export { hasPassword, isSecret } from './secret-settings.ts'
+export {
+  BROKER_DYNAMIC_ONLY_KEYS,
+  BROKER_KEYS,
+  CLIENT_METRICS_RESOURCE_KEYS,
+  GROUP_RESOURCE_KEYS,
+  LINK_RESOURCE_KEYS,
+  TOPIC_KEYS,
+} from './tables.ts'
+export {
+  ATTACHMENT,
+  type Attachment,
+  formatAttachment,
+  isDiskless,
+  isTieringWanted,
+  parseAttachment,
+  tieringChangeProblem,
+} from './tiered-topics.ts'
+export { TopicConfig, topicConfigProblem } from './topic-config.ts'
+export { type IgnoredKey, ignoredBecause, topicSettingIgnoredBecause } from './unsupported.ts'
+export { canonical, items, VALUE_LENGTH_MAX, violation } from './values.ts'
