@@ -27,13 +27,13 @@ const MORE_IS_TOLD: readonly KeptDifference[] = [
   { path: /errorMessage$/, kafka: [null, ''], ottla: [TEXT] },
   { api: 'Produce', path: /recordErrors$/ },
   { api: 'Fetch', scenario: /replica that is none/, path: /nodeEndpoints$/ },
-].map((kept) => ({ reason: 'Errors say more', ...kept }))
+].map((kept) => ({ reason: 'Error messages have more detail', ...kept }))
 
 const NOT_SERVED: readonly KeptDifference[] = [
   { api: 'ApiVersions', path: /(apiKeys|supportedFeatures|finalizedFeatures)\[[^\]]+\]$/, ottla: [ABSENT] },
   { api: 'Metadata', scenario: /pipelined/, path: /apiKeys\[\d+\]$/, ottla: [ABSENT] },
   { api: 'SaslHandshake', path: /apiKeys\[\d+\]$/, ottla: [ABSENT] },
-].map((kept) => ({ reason: 'ApiVersions names only what is served', ...kept }))
+].map((kept) => ({ reason: 'ApiVersions lists only supported APIs', ...kept }))
 
 const OWN_FEATURE: readonly KeptDifference[] = [
   { api: 'ApiVersions', path: /(supportedFeatures|finalizedFeatures)\[ottla\.metadata\]$/, kafka: [ABSENT] },
@@ -43,17 +43,17 @@ const OWN_FEATURE: readonly KeptDifference[] = [
 const TOO_LATE: readonly KeptDifference[] = [
   { api: 'ShareFetch', scenario: /^records are delivered once/, path: /^step 11: .*acknowledgeError(Code|Message)$/ },
   { api: 'ShareAcknowledge', scenario: /^acknowledgements that cannot be$/, path: /^step 22: .*errorCode$/ },
-].map((kept) => ({ reason: 'What a share group gets', kafka: [0, null, 'NONE'], ...kept }))
+].map((kept) => ({ reason: 'Record delivery in share groups', kafka: [0, null, 'NONE'], ...kept }))
 
 /** By it a leader finds out whether an unclean election has lost what the group had read. */
 const WRITER_EPOCH: KeptDifference = {
-  reason: 'What a share group gets',
+  reason: 'Record delivery in share groups',
   path: /writerEpoch$/,
   kafka: [ABSENT],
 }
 
 const LEADER_AFTER_ERROR: readonly KeptDifference[] = ['ShareFetch', 'ShareAcknowledge'].map((api) => ({
-  reason: 'What a share group gets',
+  reason: 'Record delivery in share groups',
   api,
   path: /currentLeader\.leader(Id|Epoch)$/,
   kafka: [0],
@@ -86,10 +86,10 @@ const IMPOSSIBLE_VALUES: readonly KeptDifference[] = [
     kafka: [UNKNOWN],
     ottla: ['INVALID_REQUEST'],
   },
-].map((kept) => ({ reason: 'Impossible values', ...kept }))
+].map((kept) => ({ reason: 'Invalid values', ...kept }))
 
 const UNDOCUMENTED = {
-  reason: 'Not every setting is explained',
+  reason: 'Not every setting is documented',
   api: 'DescribeConfigs',
   path: /documentation$/,
   kafka: [TEXT],
@@ -126,7 +126,7 @@ const LOGINS: readonly KeptDifference[] = [
 
 const TRANSACTIONS: readonly KeptDifference[] = [
   {
-    reason: 'A commit after the time limit of its transaction',
+    reason: 'A commit after the transaction timeout',
     path: /^step \d+: errorCode$/,
     kafka: ['INVALID_TXN_STATE'],
     ottla: ['PRODUCER_FENCED'],
@@ -138,19 +138,19 @@ const TRANSACTIONS: readonly KeptDifference[] = [
     kafka: ['OPERATION_NOT_ATTEMPTED'],
   },
   {
-    reason: 'Impossible values',
+    reason: 'Invalid values',
     api: 'Produce',
     scenario: /^an epoch that the producer does not have yet/,
     path: /^step 5:/,
   },
   {
-    reason: 'Aborted transactions behind the records',
+    reason: 'Aborted transactions after the fetched records',
     api: 'Fetch',
     scenario: /^aborted transactions are told/,
     path: /^step 27:.*abortedTransactions$/,
   },
   {
-    reason: 'Impossible values',
+    reason: 'Invalid values',
     api: 'WriteTxnMarkers',
     scenario: /^epochs of producers/,
     path: /errorCode$/,
@@ -184,17 +184,17 @@ const SETTINGS: readonly KeptDifference[] = [
     path: /configs\[(super\.users|allow\.everyone\.if\.no\.acl\.found)\]$/,
     kafka: [ABSENT],
   },
-  { reason: 'Metrics that clients push', path: /apiKeys\[(71|72)\]$/, kafka: [ABSENT] },
-  { reason: 'Metrics that clients push', path: /deltaTemporality$/, kafka: [true] },
-  { reason: 'min.insync.replicas is a setting like others', path: /configs\[min\.insync\.replicas\]/ },
+  { reason: 'Client metrics', path: /apiKeys\[(71|72)\]$/, kafka: [ABSENT] },
+  { reason: 'Client metrics', path: /deltaTemporality$/, kafka: [true] },
+  { reason: 'min.insync.replicas is an ordinary setting', path: /configs\[min\.insync\.replicas\]/ },
   {
-    reason: 'min.insync.replicas is a setting like others',
+    reason: 'min.insync.replicas is an ordinary setting',
     api: 'AlterConfigs',
     scenario: /cannot change/,
     path: /^step (9|10):/,
   },
   {
-    reason: 'min.insync.replicas is a setting like others',
+    reason: 'min.insync.replicas is an ordinary setting',
     api: 'IncrementalAlterConfigs',
     scenario: /cannot change/,
     path: /^step 9:/,
@@ -212,13 +212,13 @@ const SETTINGS: readonly KeptDifference[] = [
     ottla: [true],
   },
   {
-    reason: 'Unknown settings are refused',
+    reason: 'Unknown settings are rejected',
     scenario: /cannot change/,
     path: /^step 3:/,
     kafka: ['NONE', null],
   },
   {
-    reason: 'Unknown settings are refused',
+    reason: 'Unknown settings are rejected',
     api: 'IncrementalAlterConfigs',
     scenario: /^values are set and deleted/,
     path: /^step 5:/,
@@ -227,7 +227,7 @@ const SETTINGS: readonly KeptDifference[] = [
 ]
 
 const NO_TIME: readonly KeptDifference[] = ['CreateTopics', 'DeleteTopics', 'CreatePartitions'].map((api) => ({
-  reason: 'A time limit of 0',
+  reason: 'A timeout of 0',
   api,
   scenario: /^time limits$/,
   path: /^step [1-5]:/,
@@ -235,7 +235,7 @@ const NO_TIME: readonly KeptDifference[] = ['CreateTopics', 'DeleteTopics', 'Cre
 
 const CONNECTIONS: readonly KeptDifference[] = [
   {
-    reason: 'More connections than are allowed',
+    reason: 'Connections beyond the limit',
     api: 'Metadata',
     scenario: /more than max\.connections$/,
     path: /^step 3:$/,
@@ -243,7 +243,7 @@ const CONNECTIONS: readonly KeptDifference[] = [
     ottla: ['<closed>'],
   },
   {
-    reason: 'Idle time begins with the last reply',
+    reason: 'Idle time starts at the last response',
     api: 'Metadata',
     scenario: /is not silent$/,
     path: /^step 1:$/,
@@ -258,7 +258,7 @@ const ONE_BY_ONE: readonly KeptDifference[] = [
     ...kept,
   })),
   {
-    reason: 'Topics are created before Metadata answers',
+    reason: 'Topics are auto-created before the Metadata response',
     api: 'Metadata',
     scenario: /may be created/,
     path: /^step 1:/,
@@ -277,7 +277,7 @@ const ONE_BY_ONE: readonly KeptDifference[] = [
     path: /:$/,
     kafka: ['<nothing>'],
   },
-  { reason: 'The order of partitions in a fetch reply', api: 'Fetch', path: / order$/ },
+  { reason: 'The order of partitions in a fetch response', api: 'Fetch', path: / order$/ },
   {
     reason: 'Offsets inside a batch are corrected',
     api: 'Produce',
@@ -285,7 +285,7 @@ const ONE_BY_ONE: readonly KeptDifference[] = [
     path: /^step 9:/,
   },
   {
-    reason: 'The timestamp of a repeated batch',
+    reason: 'The timestamp of a duplicate batch',
     api: 'Produce',
     scenario: /again|last five|wrap|duplicates|records of a transaction/,
     path: /logAppendTimeMs$/,
