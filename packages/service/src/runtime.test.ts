@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { Broker } from '@ottla/broker'
+import { stream, streamSSE } from 'hono/streaming'
 import { ServiceRuntime } from './runtime.ts'
 import { HttpError, type Service } from './service.ts'
 import type { ClusterAddress, ServiceRequest } from './service-config.ts'
@@ -18,7 +21,7 @@ async function open(service: Service, given: Partial<ClusterAddress> = {}) {
     gone.abort()
     return { status, headers, text: Buffer.from(body as Uint8Array).toString() }
   }
-  return { ask, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
+  return { ask, runtime, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
 }
 
 const hello: Service = ({ routes }) => void routes.all('/', (c) => c.text(`hello ${c.env.user}`))
@@ -70,3 +73,29 @@ test('a setting that is neither true nor false fails the start', async () => {
     /Cannot use sample\.switch=perhaps: expected true or false/,
   )
 })
+
+for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: stream })) {
+  test(`a ${kind} body is cancelled when the caller disconnects, although its source is silent`, async () => {
+    const written = deferred<{ readonly aborted: boolean }>()
+    await using service = await open(({ routes }) => {
+      routes.get('/', (c) =>
+        respond(c, async (source) => {
+          await source.write('first')
+          written.resolve(source)
+          await new Promise<void>((resolve) => source.onAbort(resolve))
+        }),
+      )
+    })
+    const gone = new AbortController()
+    const request = { method: 'GET', url: '/', headers: {}, isLocal: true, body: new Uint8Array() }
+    const reading = service.runtime
+      .answer(request, gone.signal)
+      .then(({ body }) => Array.fromAsync(body as AsyncIterable<Uint8Array>))
+    const source = await written.promise
+    await new FakeTime().settle()
+    assert.equal(source.aborted, false)
+    gone.abort()
+    assert.equal(source.aborted, true)
+    await Promise.allSettled([reading])
+  })
+}

@@ -90,7 +90,8 @@ export class ServiceRuntime implements AsyncDisposable {
     if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
-      return await answerOf(await this.#routes.fetch(fetchRequestOf(request, signal), { client, user: name, signal }))
+      const response = await this.#routes.fetch(fetchRequestOf(request, signal), { client, user: name, signal })
+      return await answerOf(response, signal)
     } catch (error) {
       if (error instanceof AuthenticationError) clients.doubt(user)
       throw error
@@ -113,7 +114,7 @@ function fetchRequestOf({ method, url, headers, body }: ServiceRequest, signal: 
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
 }
 
-async function answerOf(response: Response): Promise<HttpAnswer> {
+async function answerOf(response: Response, gone: AbortSignal): Promise<HttpAnswer> {
   const all = Object.fromEntries(response.headers)
   const {
     'content-type': contentType = 'text/plain',
@@ -121,7 +122,33 @@ async function answerOf(response: Response): Promise<HttpAnswer> {
     'content-length': _,
     ...headers
   } = all
-  const stream = encoding === 'chunked' ? response.body : null
-  const body = stream ?? new Uint8Array(await response.arrayBuffer())
+  const parts = response.body === null ? null : partsOf(response.body, gone)
+  const body = parts !== null && encoding === 'chunked' ? parts : joined(await Array.fromAsync(parts ?? []))
   return withHeaders({ status: response.status, contentType, headers, body })
+}
+
+/** Cancels the body as soon as `gone` aborts. The stream's own iterator would wait for a pending read, which a silent source never ends. */
+function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIterable<Uint8Array> {
+  const reader = body.getReader()
+  const cancel = (): void => void reader.cancel().catch(() => {})
+  if (gone.aborted) cancel()
+  else gone.addEventListener('abort', cancel, { once: true })
+  const next = async (): Promise<IteratorResult<Uint8Array>> => {
+    const { done, value } = await reader.read()
+    // A cancelled body must not look complete.
+    gone.throwIfAborted()
+    return done ? { done, value: undefined } : { done, value }
+  }
+  return { [Symbol.asyncIterator]: () => ({ next }) }
+}
+
+/** Not `Buffer.concat`: a small result would be part of a pool, all of which is copied to the host. */
+function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
+  let offset = 0
+  for (const part of parts) {
+    whole.set(part, offset)
+    offset += part.length
+  }
+  return whole
 }
