@@ -41,6 +41,8 @@ export async function serveAlone(
     throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
   })
   const server = stack.use(await HttpServer.listen({ host, port, answer: (request) => answer(thread, request) }))
+  // The thread ends first, so that the answers to its last requests still have their connections.
+  stack.use(thread)
   const running = stack.move()
   return { port: server.port, [Symbol.asyncDispose]: () => running.disposeAsync() }
 }

@@ -8,7 +8,7 @@ import type { BackgroundThreadHost, BackgroundThreadOptions } from '@ottla/base/
 import type { ClusterAddress, Traffic } from '@ottla/service/host'
 import type { RuntimePorts } from '@ottla/service/runtime'
 import { type Runtime, serveRequests } from './serve-requests.ts'
-import { ServiceThread } from './service-thread.ts'
+import { DRAIN_MS_MAX, ServiceThread } from './service-thread.ts'
 import { GUESSES_MAX } from './token-guesses.ts'
 
 const CLUSTER = { bootstrap: '', tls: null, shortcuts: [] }
@@ -317,6 +317,31 @@ test('a console that has ended starts no thread for the pages that are still ope
   await console[Symbol.asyncDispose]()
   assert.equal((await console.answer(request())).status, 503)
   assert.equal(started.length, 1)
+})
+
+test('a shutdown waits for the answer to a change, but not for a read', async () => {
+  const stored = deferred<HttpAnswer>()
+  const { console, time, ended } = open(({ method }) => (method === 'GET' ? new Promise(() => {}) : stored.promise))
+  const [change, read] = [console.answer(request()), console.answer({ ...request(), method: 'GET' })]
+  await time.settle()
+  const disposing = console[Symbol.asyncDispose]()
+  time.advance(DRAIN_MS_MAX - 1)
+  await time.settle()
+  assert.deepEqual([ended(), (await console.answer(request())).status], [0, 503])
+  stored.resolve(text('stored'))
+  await disposing
+  assert.deepEqual([(await change).body, (await read).status, ended()], ['stored', 503, 1])
+})
+
+test('a change that outlasts the shutdown is reported with an unknown outcome', async () => {
+  const { console, time, logger } = open(() => new Promise(() => {}))
+  const change = console.answer(request())
+  await time.settle()
+  const disposing = console[Symbol.asyncDispose]()
+  time.advance(DRAIN_MS_MAX)
+  await disposing
+  assert.match(String((await change).body), /the outcome of the request is unknown/)
+  assert.match(logger.lines[0]!.message, /1 requests of unknown outcome/)
 })
 
 test('when the browser leaves before the answer begins, its stream ends, too', async () => {

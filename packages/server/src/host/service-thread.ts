@@ -27,6 +27,8 @@ import { TokenGuesses } from './token-guesses.ts'
 const IDLE_MS_MAX = 15 * 60_000
 /** A scrape goes without the metrics of a thread that is busy for longer. */
 const METRICS_MS_MAX = 1_000
+/** How long a shutdown waits for the answers to changes. A caller without an answer cannot know whether to retry. */
+export const DRAIN_MS_MAX = 2_000
 const NO_BODY = new Uint8Array()
 
 export interface ServiceThreadOptions {
@@ -47,6 +49,8 @@ export class ServiceThread implements AsyncDisposable {
   readonly #budget: BodyBudget
   /** Each request waits for one reply at a time. */
   readonly #waiting = new Map<number, Deferred<Reply>>()
+  /** The answers that are awaited to requests other than GET and HEAD. */
+  readonly #changes = new Set<Promise<Reply>>()
   readonly #countsByStatus = new Map<number, number>()
   #failures = 0
   #thread: BackgroundThread | null = null
@@ -157,7 +161,12 @@ export class ServiceThread implements AsyncDisposable {
     const replying = this.#ask(thread, { kind: 'request', id, request })
     // The thread has a copy.
     if (Buffer.isBuffer(request.body)) freeBuffer(request.body)
+    if (request.method !== 'GET' && request.method !== 'HEAD') this.#changes.add(replying)
     const first = await replying
+    this.#changes.delete(replying)
+    if (first.kind === 'failed' && this.#isDisposed) {
+      return errorAnswer(new HttpError(503, `The ${this.config.name} has ended: the outcome of the request is unknown`))
+    }
     if (first.kind !== 'answer') throw new Error(first.kind === 'failed' ? first.message : 'The client has left')
     const { body } = first.answer
     if (body === null) return { ...first.answer, body: this.#parts(thread, { id, gone }) }
@@ -238,9 +247,21 @@ export class ServiceThread implements AsyncDisposable {
     for (const id of waiting) this.#resolve({ kind: 'failed', id, message })
   }
 
+  async #drain(): Promise<void> {
+    const late = deferred<void>()
+    const timeout = this.#options.timers.after(DRAIN_MS_MAX, () => {
+      this.#logger.warn(`Stopping the ${this.config.name} with ${this.#changes.size} requests of unknown outcome`)
+      late.resolve()
+    })
+    await Promise.race([Promise.all(this.#changes), late.promise])
+    timeout.cancel()
+  }
+
+  /** Rejects new requests at once. Changes that have begun get some time to complete; reads and streams do not. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
     this.#idle?.cancel()
+    await this.#drain()
     await this.#end()
   }
 }
