@@ -32,7 +32,8 @@ const SALT_BYTES = 18
 
 /** The users that can log in with SCRAM. Brokers do not tell passwords. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
-  const call = { api: DescribeUserScramCredentials, request: { users: null }, reads: true }
+  // Null also means all users. But Apache Kafka fails to build an error response for it, and never responds on that connection again.
+  const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
   const answer = await ask(client, call, options)
   const error = errorOf('list the users', answer.errorCode, answer.errorMessage)
   if (error !== null) throw error
