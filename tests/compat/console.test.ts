@@ -512,7 +512,7 @@ describe('the console', available, () => {
     await row.waitFor()
     const titles = (await page.getByRole('columnheader').allTextContents()).map((text) => text.trim())
     const cells = await row.getByRole('cell').allTextContents()
-    const shown = ['Locked', 'Waiting', 'Delayed', 'Given up'].map((title) => cells[titles.indexOf(title)])
+    const shown = ['Locked', 'Waiting', 'Delayed', 'Archived'].map((title) => cells[titles.indexOf(title)])
     assert.deepEqual(shown, ['1', '0', '0', '2'])
     await page.context().close()
   })

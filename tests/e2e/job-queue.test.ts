@@ -137,7 +137,7 @@ test('an outage of the schema registry uses up no attempt', async () => {
     if (failuresLeft-- > 0) throw new SchemaRegistryError('The registry is unavailable', 'away')
     return String(bytes)
   }
-  const queue = it.kafka.queue('mails', { value: { isLate: true, encode: (text: string) => text, decode } })
+  const queue = it.kafka.queue('mails', { value: { isAsync: true, encode: (text: string) => text, decode } })
   const handled = deferred<number>()
   const working = queue.work(({ attempt }) => handled.resolve(attempt), { attempts: 1, backoff: NO_BACKOFF })
   assert.equal(await handled.promise, 1)

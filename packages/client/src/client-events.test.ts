@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { ClientEvent } from './client-events.ts'
+import type { ClientEvent, ClientFacts } from './client-events.ts'
 import { ProcessingTimeoutError } from './errors.ts'
 import { Kafka } from './kafka.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
@@ -41,13 +41,14 @@ async function fixture() {
   }
 }
 
-test('a program learns of connections, repeated sends and throttling, and counters say how much was sent', async () => {
+test('a program learns of connections, retries and throttling, and counters say how much was sent', async () => {
   const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
   throttle(50)
   await settled(time, producer.send('t', { value: 'c' }), 2000)
-  assert.deepEqual(types(), ['connected', 'connected', 'send-repeated', 'throttled'])
+  assert.deepEqual(types(), ['connected', 'connected', 'send-retried', 'send-repeated', 'throttled'])
+  assert.deepEqual(events[3] satisfies ClientFacts | undefined, { ...events[2], type: 'send-repeated' })
   assert.match(events[2]!.message, /2 records for "t-0" are sent again: .*NOT_ENOUGH_REPLICAS/)
   broker.hangUp()
   await time.settle()
@@ -56,7 +57,7 @@ test('a program learns of connections, repeated sends and throttling, and counte
   const { recordsSent, recordsFailed, bytesSent, connectionCount, bufferedBytes, eventCounts } = client.metrics()
   assert.deepEqual([recordsSent, recordsFailed, connectionCount, bufferedBytes], [3, 0, 0, 0])
   assert.ok(bytesSent > 100)
-  assert.equal(eventCounts['send-repeated'], 1)
+  assert.deepEqual([eventCounts['send-retried'], eventCounts['send-repeated']], [1, 1])
   await settled(time, kafka.close())
   assert.equal(events.at(-1), lost)
 })

@@ -17,15 +17,23 @@ interface GroupPartition {
   readonly partition: number
 }
 
-/** What has happened, without the words for it. */
-export type ClientFacts =
+/** The fields of an event, without its level and message. */
+export type ClientEventData =
   | { readonly type: 'connected'; readonly broker: string }
   | { readonly type: 'connection-failed'; readonly broker: string; readonly error: Error }
   /** `requestCount`: how many requests have failed with it. A broker closes idle connections, too. */
   | { readonly type: 'connection-lost'; readonly broker: string; readonly error: Error; readonly requestCount: number }
   /** The client has exceeded its quota. The broker reads nothing from it for this long. */
   | { readonly type: 'throttled'; readonly broker: string; readonly throttleMs: number }
-  /** A batch was not stored and is sent again. Told once for each batch. */
+  /** A batch was not stored and is retried. Emitted once for each batch. */
+  | {
+      readonly type: 'send-retried'
+      readonly topic: string
+      readonly partition: number
+      readonly recordCount: number
+      readonly error: Error
+    }
+  /** Deprecated: use `send-retried`. Follows each such event, with the same fields. */
   | {
       readonly type: 'send-repeated'
       readonly topic: string
@@ -74,11 +82,14 @@ export type ClientFacts =
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
 
+/** @deprecated Use ClientEventData. */
+export type ClientFacts = ClientEventData
+
 /** `level` and `message` are for a log; `console[level](message)` is one. */
-export type ClientEvent = ClientFacts & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
+export type ClientEvent = ClientEventData & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
 
 /** The `type` of an event. */
-export type EventName = ClientFacts['type']
+export type EventName = ClientEventData['type']
 
 /** Totals since the client was opened, but for the first two. */
 export interface ClientMetrics {
@@ -113,6 +124,7 @@ export class ClientEvents {
     'connection-failed': 0,
     'connection-lost': 0,
     throttled: 0,
+    'send-retried': 0,
     'send-repeated': 0,
     'offset-reset': 0,
     assigned: 0,
@@ -130,10 +142,15 @@ export class ClientEvents {
     this.#listener = listener ?? null
   }
 
-  tell(facts: ClientFacts): void {
-    this.#counts[facts.type]++
+  tell(data: ClientEventData): void {
+    this.#emit(data)
+    if (data.type === 'send-retried') this.#emit({ ...data, type: 'send-repeated' })
+  }
+
+  #emit(data: ClientEventData): void {
+    this.#counts[data.type]++
     if (this.#listener === null && !CHANNEL.hasSubscribers) return
-    const event = { ...facts, level: levelOf(facts), message: messageOf(facts) }
+    const event = { ...data, level: levelOf(data), message: messageOf(data) }
     void Promise.resolve().then(() => {
       CHANNEL.publish({ clientId: this.#clientId, ...event })
       this.#listener?.(event)
@@ -162,14 +179,14 @@ export class ClientEvents {
   }
 }
 
-function levelOf(facts: ClientFacts): ClientEvent['level'] {
-  switch (facts.type) {
+function levelOf(data: ClientEventData): ClientEvent['level'] {
+  switch (data.type) {
     case 'connected':
     case 'assigned':
     case 'revoked':
       return 'info'
     case 'connection-lost':
-      return facts.requestCount > 0 ? 'warn' : 'info'
+      return data.requestCount > 0 ? 'warn' : 'info'
     case 'topic-denied':
     case 'consumer-failed':
       return 'error'
@@ -178,47 +195,48 @@ function levelOf(facts: ClientFacts): ClientEvent['level'] {
   }
 }
 
-function messageOf(facts: ClientFacts): string {
-  switch (facts.type) {
+function messageOf(data: ClientEventData): string {
+  switch (data.type) {
     case 'connected':
-      return `Connected to ${facts.broker}`
+      return `Connected to ${data.broker}`
     case 'connection-failed':
     case 'connection-lost':
-      return facts.error.message
+      return data.error.message
     case 'throttled':
-      return `${facts.broker} reads nothing from this client for ${facts.throttleMs} ms: it has exceeded its quota`
+      return `${data.broker} reads nothing from this client for ${data.throttleMs} ms: it has exceeded its quota`
+    case 'send-retried':
     case 'send-repeated': {
-      const { recordCount, topic, partition, error } = facts
+      const { recordCount, topic, partition, error } = data
       return `${recordCount} records for "${topic}-${partition}" are sent again: ${error.message}`
     }
     case 'offset-reset': {
-      const { topic, partition, offset, newOffset } = facts
+      const { topic, partition, offset, newOffset } = data
       return `The log of "${topic}-${partition}" does not have offset ${offset}: reading continues at ${newOffset}`
     }
     case 'assigned':
-      return `Group "${facts.group}": this member reads ${listOf(facts.partitions)}`
+      return `Group "${data.group}": this member reads ${listOf(data.partitions)}`
     case 'revoked':
-      return `Group "${facts.group}": this member gives up ${listOf(facts.partitions)}`
+      return `Group "${data.group}": this member gives up ${listOf(data.partitions)}`
     case 'lost':
-      return `Group "${facts.group}": this member has lost ${listOf(facts.partitions)}; others may read the same records`
+      return `Group "${data.group}": this member has lost ${listOf(data.partitions)}; others may read the same records`
     case 'commit-failed': {
-      const { group, error, records: [first, ...more] = [] } = facts
+      const { group, error, records: [first, ...more] = [] } = data
       if (first === undefined) return `Group "${group}": offsets were not committed: ${error.message}`
       const others = more.length === 0 ? '' : ` and ${more.length} more`
       return `Group "${group}": "${first.topic}-${first.partition}" offset ${first.offset}${others} may be delivered again: ${error.message}`
     }
     case 'record-released': {
-      const { group, topic, partition, offset, error } = facts
+      const { group, topic, partition, offset, error } = data
       return `Group "${group}": the handler of "${topic}-${partition}" offset ${offset} has failed, and the record is released: ${error.message}`
     }
     case 'job-dead': {
-      const { queue, partition, offset, error } = facts
+      const { queue, partition, offset, error } = data
       return `Queue "${queue}": the job at offset ${offset} of partition ${partition} is dead: ${error.message}`
     }
     case 'topic-denied':
-      return `Group "${facts.group}": this member needs the Read ACL on topic "${facts.topic}"`
+      return `Group "${data.group}": this member needs the Read ACL on topic "${data.topic}"`
     case 'consumer-failed':
-      return `Group "${facts.group}": the consumer has left: ${facts.error.message}`
+      return `Group "${data.group}": the consumer has left: ${data.error.message}`
   }
 }
 

@@ -25,8 +25,8 @@ export interface NewRecordPart extends RecordPart<NewRecordHeader> {
 }
 
 /** A format that may have to wait, as for a schema registry. A topic with such a format encodes and decodes with promises. */
-export interface LateFormat<In, Out = In> {
-  readonly isLate: true
+export interface AsyncFormat<In, Out = In> {
+  readonly isAsync: true
   /** Answers at once if it can. Throws or rejects if the value has another form. */
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   /**
@@ -34,6 +34,11 @@ export interface LateFormat<In, Out = In> {
    * errors say that they do not have it.
    */
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
+}
+
+/** @deprecated Use AsyncFormat. */
+export interface LateFormat<In, Out = In> extends Omit<AsyncFormat<In, Out>, 'isAsync'> {
+  readonly isLate: true
 }
 
 /** A schema of Zod, Valibot, ArkType or another library with this interface (standardschema.dev). */

@@ -2,9 +2,10 @@
 export { blameOf } from './blame.ts'
 export { AddressError } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
-export type { ClientEvent, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
+export type { ClientEvent, ClientEventData, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
 export { Coordinator } from './coordinator.ts'
 export {
+  type AsyncFormat,
   type Format,
   formats,
   type LateFormat,
@@ -21,6 +22,7 @@ export {
   type Decoded,
   type DecodedRecord,
   DecodingError,
+  type Sender,
   type Sends,
   type TopicFormats,
   type TypedRecord,

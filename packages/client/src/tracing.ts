@@ -6,7 +6,7 @@
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
-import type { Sends } from './typed-topic.ts'
+import type { Sender } from './typed-topic.ts'
 
 type Attributes = Record<string, string | number | boolean>
 type Carrier = Record<string, string>
@@ -52,7 +52,7 @@ export class Tracing<Context = unknown> {
   }
 
   /** As `to.send(topic, record)`, within a span whose trace the record carries. */
-  async send(to: Sends, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
+  async send(to: Sender, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
     const { context, propagation, SpanKind } = this.#api
     const attributes = { ...operation('send', topic), ...keyAttribute(record.key) }
     const options = { kind: SpanKind.PRODUCER, attributes }

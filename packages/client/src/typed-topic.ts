@@ -10,11 +10,14 @@ import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { copyOf, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
 
 /** A Producer or a Transaction. */
-export interface Sends {
+export interface Sender {
   send(topic: string, record: ProducerRecord): Promise<RecordMetadata>
   /** As `send`, for a record that is still being made. @internal */
   sendSoon?(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata>
 }
+
+/** @deprecated Use Sender. */
+export type Sends = Sender
 
 export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'> {
   readonly key?: K | null
@@ -39,8 +42,10 @@ export class DecodingError extends Error {
   }
 }
 
-/** A Format or a LateFormat, whose `Out` is a promise. */
+/** A Format or an AsyncFormat, whose `Out` is a promise. */
 interface AnyFormat<In, Out> {
+  readonly isAsync?: true
+  /** @deprecated Use `isAsync`. */
   readonly isLate?: true
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   decode(bytes: Buffer, part: RecordPart): Out
@@ -53,10 +58,10 @@ export interface TopicFormats<KIn, KOut, VIn, VOut> {
 }
 
 /** `any` counts as a value that is there. */
-type IsLate<Out> = 0 extends 1 & Out ? false : Out extends Promise<unknown> ? true : false
+type IsAsync<Out> = 0 extends 1 & Out ? false : Out extends Promise<unknown> ? true : false
 
-/** A promise of the result if one of the formats is late. */
-export type Decoded<K, V, Result> = true extends IsLate<K> | IsLate<V> ? Promise<Result> : Result
+/** A promise of the result if one of the formats is asynchronous. */
+export type Decoded<K, V, Result> = true extends IsAsync<K> | IsAsync<V> ? Promise<Result> : Result
 
 type Encoded = ProducerRecord | Promise<ProducerRecord>
 
@@ -65,7 +70,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   readonly name: string
   readonly #key: AnyFormat<KIn, KOut>
   readonly #value: AnyFormat<VIn, VOut>
-  readonly #isLate: boolean
+  readonly #isAsync: boolean
   /** Settles when all earlier records are encoded; null if they are. */
   #earlier: Promise<void> | null = null
 
@@ -73,14 +78,14 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     this.name = name
     this.#key = key ?? (formats.text as unknown as Format<KIn, KOut>)
     this.#value = value
-    this.#isLate = this.#key.isLate === true || value.isLate === true
+    this.#isAsync = [this.#key, value].some(({ isAsync, isLate }) => isAsync === true || isLate === true)
   }
 
   /**
    * As `send` of the producer or transaction, in the order of the calls. Also rejects if the key or value does not have the form of the
    * topic, and with SchemaRegistryError.
    */
-  send(to: Sends, record: TypedRecord<KIn, VIn>): Promise<RecordMetadata> {
+  send(to: Sender, record: TypedRecord<KIn, VIn>): Promise<RecordMetadata> {
     let encoded: Encoded
     try {
       encoded = this.#encoded(record)
@@ -94,16 +99,16 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
 
   /** The record for `send` or `sendBatch`. Throws, or rejects, if the key or value does not have the form of the topic. */
   encode(record: TypedRecord<KIn, VIn>): Decoded<KOut, VOut, ProducerRecord> {
-    const encoded = this.#isLate ? this.#later(record) : this.#encoded(record)
+    const encoded = this.#isAsync ? this.#later(record) : this.#encoded(record)
     return encoded as Decoded<KOut, VOut, ProducerRecord>
   }
 
   /**
-   * Never throws. With a late format it returns a promise, which rejects with SchemaRegistryError if the registry does not answer: the
+   * Never throws. With an asynchronous format it returns a promise, which rejects with SchemaRegistryError if the registry does not answer: the
    * record may be good, so do not go on without it.
    */
   decode(record: ConsumerRecord): Decoded<KOut, VOut, DecodedRecord<Awaited<KOut>, Awaited<VOut>>> {
-    const decoded = this.#isLate ? this.#decodedLater(record) : this.#decoded(record)
+    const decoded = this.#isAsync ? this.#decodedLater(record) : this.#decoded(record)
     return decoded as Decoded<KOut, VOut, DecodedRecord<Awaited<KOut>, Awaited<VOut>>>
   }
 
@@ -112,7 +117,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   }
 
   #encoded({ key = null, value, ...rest }: TypedRecord<KIn, VIn>): Encoded {
-    const headers = this.#isLate
+    const headers = this.#isAsync
       ? (rest.headers ?? []).map((one) => ({ key: one.key, value: ownBytes(one.value) }))
       : []
     const { name: topic } = this
@@ -120,7 +125,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     // The value may be refused before anybody waits for the key.
     if (isPromise(keyBytes)) keyBytes.catch(() => {})
     const valueBytes = value === null ? null : this.#value.encode(value, { topic, part: 'value', headers })
-    const others = this.#isLate ? { ...rest, headers } : rest
+    const others = this.#isAsync ? { ...rest, headers } : rest
     if (!isPromise(keyBytes) && !isPromise(valueBytes)) return { ...others, key: keyBytes, value: valueBytes }
     return Promise.all([ownBytes(keyBytes), ownBytes(valueBytes)]).then(([readyKey, readyValue]) => {
       return { ...others, key: readyKey, value: readyValue }

@@ -242,12 +242,14 @@ export interface GroupOffset {
   readonly inFlight?: RecordsInFlight | null
 }
 
-/** Records of a share group: those that a member has, that came back and wait for one, that are not due yet, and that were given up. */
+/** Records of a share group: those that a member has, that came back and wait for one, that are not due yet, and that were archived. */
 export interface RecordsInFlight {
   readonly locked: number
   readonly waiting: number
   readonly delayed: number
   /** Rejected or delivered too often, since members of the group read from this leader. */
+  readonly archived: number
+  /** Deprecated: use `archived`. */
   readonly givenUp: number
 }
 

@@ -92,7 +92,9 @@ export class Connection {
     })
   }
 
-  #tell({ level, message }: ClientEvent): void {
+  #tell({ type, level, message }: ClientEvent): void {
+    // The deprecated alias of an event that is already logged.
+    if (type === 'send-repeated') return
     const { client, log } = this.#options
     if (LEVELS[level] > Number(client['logLevel'] ?? LEVELS.info)) return
     if (level === 'info') log.log(message)

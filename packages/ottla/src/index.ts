@@ -12,6 +12,7 @@
 export type {
   Backoff,
   ClientEvent,
+  ClientEventData,
   ClientFacts,
   ClientMetrics,
   EventName,
@@ -22,6 +23,7 @@ export type {
 } from '@ottla/client'
 export {
   AddressError,
+  type AsyncFormat,
   blameOf,
   type Client,
   type ClientOptions,
@@ -35,6 +37,7 @@ export {
   type OpenTelemetryApi,
   openClient,
   type RecordPart,
+  type Sender,
   type Sends,
   type StandardSchema,
   type TopicFormats,

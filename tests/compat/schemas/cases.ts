@@ -1,5 +1,5 @@
 /** The records that Ottla and the serializers of others write and read, with one schema of each kind. */
-import type { LateFormat } from '@ottla/client'
+import type { AsyncFormat } from '@ottla/client'
 import type { RegistryFormatOptions, SchemaRegistry } from '@ottla/client/registry'
 
 export interface SchemaCase {
@@ -93,7 +93,7 @@ export function formatOf(
   registry: SchemaRegistry,
   { type, schema, message }: SchemaCase,
   options: RegistryFormatOptions = {},
-): LateFormat<unknown> {
+): AsyncFormat<unknown> {
   if (type === 'AVRO') return registry.avro(schema, options)
   if (type === 'JSON') return registry.json(schema, options)
   return registry.protobuf(schema, message === undefined ? options : { ...options, message })

@@ -88,13 +88,13 @@ test('the description of a share group tells which records are with members, cam
   }
   await worker.commit()
   const [group] = JSON.parse((await it.run('group', 'describe', 'work', '--json')).text)
-  const counts = { locked: 4, waiting: 0, delayed: 0, givenUp: 1 }
+  const counts = { locked: 4, waiting: 0, delayed: 0, archived: 1, givenUp: 1 }
   assert.deepEqual(
     group.partitions.map(({ inFlight }: { inFlight: unknown }) => inFlight),
     [counts, counts],
   )
   const { text } = await it.run('group', 'describe', 'work')
-  assert.match(text, /LOCKED +WAITING +DELAYED +GIVEN UP/)
+  assert.match(text, /LOCKED +WAITING +DELAYED +ARCHIVED/)
   assert.match(text, /t +0 +1 +5 +4 +4 +0 +0 +1 /)
 })
 

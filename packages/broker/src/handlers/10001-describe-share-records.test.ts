@@ -18,7 +18,7 @@ test('the leader of a partition tells which records the members of a group have,
   assert.deepEqual(await described(fixture, 'g'), [])
   await member.fetch()
   await member.acknowledge([0, 1, REJECT], [2, 2, RELEASE], [9, 9, ACCEPT])
-  const row = { topic: 't', partition: 0, locked: 6, waiting: 1, delayed: 0, givenUp: 2 }
+  const row = { topic: 't', partition: 0, locked: 6, waiting: 1, delayed: 0, archived: 2 }
   assert.deepEqual(await described(fixture, 'g'), [row])
   assert.deepEqual(await described(fixture, 'other'), [])
   assert.equal(await described(fixture, 'g', [['describe', 'group', 'g']]), 'GROUP_AUTHORIZATION_FAILED')

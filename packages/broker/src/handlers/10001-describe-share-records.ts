@@ -17,8 +17,8 @@ export function describeShareRecords({
       const partitions = shareDelivery.partitions
         .of(groupId)
         .filter(({ partition }) => context.authorize('describe', 'topic', partition.topicName))
-        .map(({ partition, counts, givenUpCount: givenUp }) => {
-          return { topic: partition.topicName, partition: partition.index, ...counts, givenUp }
+        .map(({ partition, counts, givenUpCount: archived }) => {
+          return { topic: partition.topicName, partition: partition.index, ...counts, archived }
         })
       return { errorCode: 0, partitions }
     },

@@ -164,11 +164,11 @@ function detailsText(detail: Awaited<ReturnType<typeof detailsOf>>): string {
   const isShared = detail.type === 'share'
   const rows = detail.partitions.map((row) => {
     const member = row.members > 1 ? `${row.members} members` : row.memberId
-    const { locked = null, waiting = null, delayed = null, givenUp = null } = row.inFlight ?? {}
-    const records = isShared ? [locked, waiting, delayed, givenUp] : []
+    const { locked = null, waiting = null, delayed = null, archived = null } = row.inFlight ?? {}
+    const records = isShared ? [locked, waiting, delayed, archived] : []
     return [row.topic, row.partition, row.committed, row.end, row.lag, ...records, member, row.clientId, row.host]
   })
-  const counted = isShared ? ['LOCKED', 'WAITING', 'DELAYED', 'GIVEN UP'] : []
+  const counted = isShared ? ['LOCKED', 'WAITING', 'DELAYED', 'ARCHIVED'] : []
   const columns = ['TOPIC', 'PARTITION', 'COMMITTED', 'END', 'LAG', ...counted, 'MEMBER', 'CLIENT', 'HOST']
   return `${head}${table(columns, rows)}`
 }

@@ -15,6 +15,8 @@ export interface ShareRecords extends GroupPartition {
   /** Records that are not due yet. */
   readonly delayed: number
   /** Records that were rejected, or delivered too often, since members of the group read from this leader. */
+  readonly archived: number
+  /** @deprecated Use `archived`. */
   readonly givenUp: number
 }
 
@@ -42,6 +44,6 @@ export async function describeShareRecords(
     .flatMap(({ errorCode, partitions }) => {
       const refused = errorOf(`describe the records of share group "${groupId}"`, errorCode)
       if (refused !== null) throw refused
-      return partitions
+      return partitions.map((row) => ({ ...row, givenUp: row.archived }))
     })
 }

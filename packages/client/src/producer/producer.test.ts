@@ -256,12 +256,12 @@ test('a full buffer makes callers wait, and one caller too many is refused', asy
   const value = Buffer.alloc(600)
   const sends = [1, 2, 3].map(() => producer.send('t', { value }))
   await time.settle()
-  assert.ok(producer.bufferedBytes >= 3 * 600 && !producer.hasRoom)
+  assert.ok(producer.bufferedBytes >= 3 * 600 && !producer.hasCapacity && !producer.hasRoom)
   await assert.rejects(producer.send('t', { value }), OverloadError)
   script.intercept = (append) => append()
   await settled(time, Promise.all(sends), 60_000)
   assert.equal(logs[0]!.values.length, 4)
-  assert.deepEqual([producer.bufferedBytes, producer.hasRoom], [0, true])
+  assert.deepEqual([producer.bufferedBytes, producer.hasCapacity, producer.hasRoom], [0, true, true])
 })
 
 test('records whose topic is looked for fill the buffer until they have failed', async () => {

@@ -90,9 +90,14 @@ export class Producer {
     return this.#accumulator.bufferedBytes + this.#waitingBytes
   }
 
-  /** Whether there is room for more records now. A server can refuse work while there is none; `writable` waits for it. */
-  get hasRoom(): boolean {
+  /** Whether the buffer has capacity for more records now. A server can reject work while it has none; `writable` waits for it. */
+  get hasCapacity(): boolean {
     return this.bufferedBytes < this.#options.bufferBytesMax
+  }
+
+  /** @deprecated Use `hasCapacity`. */
+  get hasRoom(): boolean {
+    return this.hasCapacity
   }
 
   /**
@@ -147,7 +152,7 @@ export class Producer {
 
   /** Resolves when there is room for more records. Calls that wait for their topic's metadata also need room. */
   async writable(options: { signal?: AbortSignal } = {}): Promise<void> {
-    while (!this.hasRoom) await this.#accumulator.moreRoom(options)
+    while (!this.hasCapacity) await this.#accumulator.moreRoom(options)
   }
 
   /** Sends all records of earlier calls without lingering. Resolves when each of them has an outcome, good or bad. */

@@ -342,7 +342,7 @@ export class Sender {
 
   #tellRepeated({ queue, batch }: Pick<SentBatch, 'queue' | 'batch'>, error: Error): void {
     const { topic, partition } = queue
-    this.#client.events.tell({ type: 'send-repeated', topic, partition, recordCount: batch.recordCount, error })
+    this.#client.events.tell({ type: 'send-retried', topic, partition, recordCount: batch.recordCount, error })
   }
 
   #settle(batch: ProducerBatch, settle: () => void): void {

@@ -22,7 +22,7 @@ import {
   withId,
 } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
-import type { LateFormat, NewRecordPart, RecordPart } from '../formats.ts'
+import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
 import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
 import type { PatientRegistry } from './retrying-registry.ts'
 
@@ -76,7 +76,9 @@ interface OwnSchema {
 /** The newest schema of a subject is asked for again after this time. */
 const LATEST_AGE_MS_MAX = 60_000
 
-export class RegistryFormat implements LateFormat<unknown> {
+export class RegistryFormat implements AsyncFormat<unknown> {
+  readonly isAsync = true
+  /** For applications that use the deprecated LateFormat. */
   readonly isLate = true
   readonly #parts: RegistryFormatParts
   /** By topic and part. */

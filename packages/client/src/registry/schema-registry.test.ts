@@ -8,7 +8,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { blameOf } from '../blame.ts'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { SchemaRegistryError } from '../errors.ts'
-import type { LateFormat } from '../formats.ts'
+import type { AsyncFormat, LateFormat } from '../formats.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { FakeRegistry } from '../testing/fake-registry.ts'
@@ -50,7 +50,13 @@ async function decoded<T>(topic: TypedTopic<T, Promise<T>>, record: ProducerReco
   return result.value
 }
 
-const orders = <T>(value: LateFormat<T>) => new TypedTopic('orders', { value })
+const orders = <T>(value: AsyncFormat<T>) => new TypedTopic('orders', { value })
+
+test('a format of the registry is also a deprecated LateFormat', () => {
+  const format = open().registry.avro<Order>(ORDER)
+  const deprecated: LateFormat<Order> = format
+  assert.deepEqual([format.isAsync, deprecated.isLate], [true, true])
+})
 
 test('a record has the form of Confluent, and its schema is registered once', async () => {
   const { registry, fake, newRegistry } = open()

@@ -6,7 +6,7 @@ import { nearest, systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Longs, SchemaType } from '@ottla/schemas'
-import type { LateFormat } from '../formats.ts'
+import type { AsyncFormat, LateFormat } from '../formats.ts'
 import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
 import { RegistryConnection } from './registry-connection.ts'
@@ -79,27 +79,33 @@ export class SchemaRegistry {
   }
 
   /** `T` is what programs send and get: nothing compares it with the schema before a record does. */
-  avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): LateFormat<T> {
+  avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> & LateFormat<T> {
     // A plain type, as `string`, stands in quotes in JSON.
     const isPlain = typeof schema === 'string' && schema !== 'latest' && /^\w+$/.test(schema)
     return this.#format('AVRO', isPlain ? JSON.stringify(schema) : schema, options)
   }
 
   /** Values are checked when they are sent and, with a given schema, when they are read. */
-  json<T = unknown>(schema: SchemaSource = 'latest', options: RegistryFormatOptions = {}): LateFormat<T> {
+  json<T = unknown>(
+    schema: SchemaSource = 'latest',
+    options: RegistryFormatOptions = {},
+  ): AsyncFormat<T> & LateFormat<T> {
     return this.#format('JSON', schema, options)
   }
 
   /** The schema is the text of a `.proto` file. */
-  protobuf<T = unknown>(schema: string | number = 'latest', options: ProtobufOptions = {}): LateFormat<T> {
+  protobuf<T = unknown>(
+    schema: string | number = 'latest',
+    options: ProtobufOptions = {},
+  ): AsyncFormat<T> & LateFormat<T> {
     return this.#format('PROTOBUF', schema, options)
   }
 
-  #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): LateFormat<T> {
+  #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
     const { longs = 'number', message = null } = options
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
     const format = new RegistryFormat({ registry: this.#registry, type, schema: text, longs, message, options })
-    return format as LateFormat<unknown> as LateFormat<T>
+    return format as AsyncFormat<unknown> as AsyncFormat<T> & LateFormat<T>
   }
 }
 

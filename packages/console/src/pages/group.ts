@@ -240,7 +240,7 @@ function Offsets({ group }: { group: Group }): JSX.Element {
 
 /** Of a share group, whose members share the partitions. */
 function inFlightColumns({ t, format }: Pick<ReturnType<typeof useConsole>, 't' | 'format'>): Column<GroupOffset>[] {
-  return (['locked', 'waiting', 'delayed', 'givenUp'] as const).map((id) => ({
+  return (['locked', 'waiting', 'delayed', 'archived'] as const).map((id) => ({
     id,
     title: t.inFlight[id],
     hint: t.inFlightExplained[id],

@@ -25,7 +25,7 @@ export const DescribeShareRecords = api(10_001, 'DescribeShareRecords', {
       /** For their time. */
       delayed:   int64,
       /** Since members of the group read here: rejected, or delivered too often. */
-      givenUp:   int64,
+      archived:   int64,
     }),
   },
 })

@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
-import type { LateFormat } from './formats.ts'
+import type { AsyncFormat, LateFormat } from './formats.ts'
 import { settled } from './testing/fake-broker.ts'
 import { transactionFixture } from './testing/transaction-fixture.ts'
-import { TypedTopic } from './typed-topic.ts'
+import { type Sends, TypedTopic } from './typed-topic.ts'
 
 /** Waits for each value that begins with `?`, as for a schema that is not known yet. */
-class Slow implements LateFormat<string> {
-  readonly isLate = true
+class Slow implements AsyncFormat<string> {
+  readonly isAsync = true
   readonly waiting: Deferred<string>[] = []
 
   encode(value: string): string | Promise<string> {
@@ -114,4 +114,21 @@ test('a late format decodes with promises, and only a registry that does not ans
   assert.equal((await tombstone).value, null)
   assert.match((await topic.decode(record('bad'))).error!.message, /offset 7 of "t-0": It is bad/)
   await assert.rejects(topic.decode(record('away')), SchemaRegistryError)
+})
+
+test('the deprecated names LateFormat, isLate and Sends still work', async () => {
+  const value: LateFormat<string> = {
+    isLate: true,
+    encode: (text, { headers }) => {
+      headers.push({ key: 'format', value: 'late' })
+      return text
+    },
+    decode: async (bytes) => bytes.toString(),
+  }
+  const topic = new TypedTopic('t', { value })
+  const encoded = topic.encode({ value: 'a' })
+  assert.ok(encoded instanceof Promise)
+  assert.deepEqual((await encoded).headers, [{ key: 'format', value: 'late' }])
+  const to: Sends = { send: async (name) => assert.fail(`Sent to ${name}`) }
+  await assert.rejects(topic.send(to, { value: 'a' }), /Sent to t/)
 })
