@@ -128,3 +128,23 @@ test('a corrupt lease expires, and a full store does not block the deletions tha
   const lease = start('only')
   assert.deepEqual([await run(80, [lease]), await run(20, [lease])], [[false], [true]])
 })
+
+for (const isRunning of [false, true]) {
+  test(`rollbacks of the store are no renewals, and hide none: the writer ${isRunning ? 'is running' : 'has crashed'}`, async () => {
+    const { start, run, store } = fixture()
+    const [before, after] = [start('before'), start('after')]
+    const older: Buffer[] = []
+    for (let count = 0; count < 4; count++) {
+      await run(30, [before])
+      older.unshift((await store.get(KEY, { position: 0, bytesMax: 1000 })).content)
+    }
+    const running = isRunning ? [before, after] : [after]
+    await run(1, [after])
+    for (const content of [...older, ...older.toReversed()]) {
+      await store.put(KEY, bytesSource(content))
+      await run(2, running)
+    }
+    await run(isRunning ? 150 : 0, running)
+    assert.deepEqual(await run(isRunning ? 600 : 92, [after]), [!isRunning])
+  })
+}

@@ -3,13 +3,14 @@
  * original, and differs from a restored cluster only in that the original is still running. The lease shows that.
  *
  * The lease is the object `leases/<cluster id>`: `{ "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …] }`. It is
- * only written conditionally, and `write` is different each time.
+ * only written conditionally, and `write` is `<process id>.<number>`, which rises with each write of that process.
  *
  * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a copy.
  * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
  * - The last running member releases it at its shutdown, by writing a short `durationMs`.
  * - A process that has seen it written without it may belong to a copy, and waits longer. So a restarted original acquires it first.
  * - A process that was never a member, and has seen this three times, belongs to a copy. It never acquires the lease.
+ * - A write counts only if it is later than all that were seen of its process: a rollback of the store brings back earlier ones.
  */
 
 import { createHash } from 'node:crypto'
@@ -32,6 +33,8 @@ const RENEWALS_OF_ANOTHER_CLUSTER = 3
 const RENEWALS_FOR_A_RESTART = 12
 /** The duration of a released lease. */
 const RELEASED_MS = 1000
+/** The oldest are forgotten. */
+const WRITERS_MAX = 10_000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
 const AWAITED = 'This broker waits for the lease on "object.store", which an earlier process holds'
@@ -54,6 +57,7 @@ export interface StoreLeaseOptions extends WithProbes {
 interface Lease {
   /** Of the object. */
   readonly version: string
+  readonly write: string
   readonly durationMs: number
   readonly members: readonly string[]
 }
@@ -69,6 +73,8 @@ export class StoreLease {
   #state: 'unknown' | 'waiting' | 'held' | 'in use' = 'unknown'
   /** The last version that was read or written, and since when it is known. */
   #seen: (Lease & { readonly sinceMs: number }) | null = null
+  /** The number of the latest write that was seen of each process. */
+  readonly #latestWrites = new Map<string, number>()
   #renewalsByOthers = 0
   #wasHeld = false
   #writes = 0
@@ -182,9 +188,21 @@ export class StoreLease {
     const before = this.#seen
     if (lease === null || lease.version === before?.version) return
     this.#seen = { ...lease, sinceMs: clock.monotonicMs() }
+    const isRenewal = this.#noteWrite(lease)
     if (lease.members.includes(this.#processId)) return this.#enter('held')
-    if (before !== null && session.isLive()) this.#renewalsByOthers++
+    if (isRenewal && before !== null && session.isLive()) this.#renewalsByOthers++
     this.#enter(this.#renewalsByOthers >= RENEWALS_OF_ANOTHER_CLUSTER ? 'in use' : 'waiting')
+  }
+
+  /** False if this write, or a later one of its process, was seen before. */
+  #noteWrite({ write }: Lease): boolean {
+    const [, writer, number] = /^([\w-]{1,64})\.(\d+)$/.exec(write) ?? []
+    if (writer === undefined) return true
+    const latest = this.#latestWrites
+    if (Number(number) <= (latest.get(writer) ?? 0)) return false
+    latest.set(writer, Number(number))
+    if (latest.size > WRITERS_MAX) latest.delete(latest.keys().next().value!)
+    return true
   }
 
   #enter(state: 'waiting' | 'held' | 'in use'): void {
@@ -225,7 +243,7 @@ export class StoreLease {
     const write = `${this.#processId}.${++this.#writes}`
     const content = bytesSource(Buffer.from(JSON.stringify({ version: VERSION, write, durationMs, members })))
     const condition = before === null ? { onlyIfAbsent: true } : { ifMatch: before.version }
-    return { version: await this.#options.store.put(this.#key, content, condition), durationMs, members }
+    return { version: await this.#options.store.put(this.#key, content, condition), write, durationMs, members }
   }
 }
 
@@ -233,10 +251,12 @@ export class StoreLease {
 function parse(text: string): Omit<Lease, 'version'> {
   const durationMsMax = RENEWALS_PER_DURATION * RENEWAL_MS_MAX
   try {
-    const { durationMs, members } = JSON.parse(text) ?? {}
-    if (durationMs > 0 && Array.isArray(members)) return { durationMs: Math.min(durationMs, durationMsMax), members }
+    const { write, durationMs, members } = JSON.parse(text) ?? {}
+    if (durationMs > 0 && Array.isArray(members)) {
+      return { write: typeof write === 'string' ? write : '', durationMs: Math.min(durationMs, durationMsMax), members }
+    }
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
   }
-  return { durationMs: durationMsMax, members: [] }
+  return { write: '', durationMs: durationMsMax, members: [] }
 }
