@@ -61,8 +61,8 @@ for (const kept of [0, 2]) {
     await loseLeader(w)
     await electStaleReplica(w)
     const leader = await time.until(w.client.connections.to(2, 'main'))
-    const fetch = async (lastFetchedEpoch: number) => {
-      const partitions = [{ partition: 0, fetchOffset: 7, lastFetchedEpoch, partitionMaxBytes: 1000 }]
+    const fetch = async (fetchOffset: number, lastFetchedEpoch: number) => {
+      const partitions = [{ partition: 0, fetchOffset, lastFetchedEpoch, partitionMaxBytes: 1000 }]
       const request = { maxWaitMs: 0, minBytes: 0, topics: [{ topic: TOPIC, partitions }] }
       const { responses } = await leader.request(Fetch, request, { versionMax: 12 })
       return errorName(responses[0]!.partitions[0]!.errorCode)
@@ -71,8 +71,9 @@ for (const kept of [0, 2]) {
       const topics = [{ topic: TOPIC, partitions: [{ partition: 0, leaderEpoch: 0 }] }]
       return errorName((await leader.request(OffsetForLeaderEpoch, { topics })).topics[0]!.partitions[0]!.errorCode)
     }
-    const errors = await time.until(Promise.all([fetch(-1), fetch(0), validate()]))
-    assert.deepEqual(errors, Array(3).fill('NOT_LEADER_OR_FOLLOWER'))
+    // A response with records, or without, has the high watermark.
+    const errors = await time.until(Promise.all([fetch(7, -1), fetch(7, 0), fetch(0, -1), validate()]))
+    assert.deepEqual(errors, Array(4).fill('NOT_LEADER_OR_FOLLOWER'))
     const [end] = await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }]))
     assert.equal(end!.offset, 9)
   })
@@ -108,4 +109,21 @@ test('an empty partition that fails over during an outage does not block the rea
   cluster.objects.isDown = true
   await cluster.stopBroker(1)
   assert.deepEqual(await time.until(readValues(client, 'sparse')), ['local'])
+})
+
+test('during a long outage, an empty log in doubt rejects only the fetches of consumers that have a position to lose', async () => {
+  await using w = await tieredFixture({ replicas: [2] })
+  const { cluster } = w
+  const { time } = cluster
+  cluster.objects.isDown = true
+  await cluster.stopBroker(2)
+  await cluster.startBroker(2)
+  await time.run(10_000)
+  const leader = await time.until(w.client.connections.to(2, 'main'))
+  const fetch = async (fetchOffset: number) => {
+    const topics = [{ topic: TOPIC, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1000 }] }]
+    const { responses } = await leader.request(Fetch, { maxWaitMs: 0, minBytes: 0, topics }, { versionMax: 12 })
+    return errorName(responses[0]!.partitions[0]!.errorCode)
+  }
+  assert.deepEqual(await time.until(Promise.all([fetch(0), fetch(1)])), ['NONE', 'NOT_LEADER_OR_FOLLOWER'])
 })

@@ -331,6 +331,7 @@ export class LogOpener implements AsyncDisposable {
       },
       truncatedRecords: directory.truncatedRecords,
       isIntact: (cleanShutdown || this.#isStarted) && !this.isOffline(topic.id, image.index),
+      isReopened: !this.#isStarted || this.isOffline(topic.id, image.index),
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
       cluster: this.#host.cluster(),

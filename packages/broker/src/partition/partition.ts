@@ -59,6 +59,8 @@ export interface PartitionOptions {
   readonly failedEpoch?: number
   /** The log is new, or was closed by a clean shutdown. */
   readonly isIntact?: boolean
+  /** The replica was assigned to this broker before its start, or its log has failed since. */
+  readonly isReopened?: boolean
   /** A write or sync has failed: the partition refuses everything from now on. Called once at most. */
   readonly onOffline?: (partition: Partition) => void
   readonly log: LogOptions
@@ -157,8 +159,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.logStart.openTiers(options.remoteStartOffset ?? null)
-    // Unless the topic is new, these files may be from a backup.
-    if (this.leaderEpoch > 0 || log.logEndOffset > 0) this.remote?.comparison.doubt()
+    // Unless the topic is new, these files may be from a backup. So may the leader epoch.
+    if (options.isReopened || this.leaderEpoch > 0 || log.logEndOffset > 0) this.remote?.comparison.doubt()
     this.#takeRole()
   }
 
@@ -266,8 +268,11 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert(image.index === this.index, 'A partition keeps its index')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs rise')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
+    // After a compacted watch, an image skips epochs, in which another broker may have led and uploaded.
+    const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1 && !this.isBehindCopy
     this.#image = image
     if (isNewEpoch) {
+      if (hasSkipped && this.isTiered && this.#mayLackCommitted) this.#endLeaderRole()
       this.#takeRole()
       if (this.isLeader) this.remote?.comparison.compareSoon()
       this.waiters.wake()
@@ -281,11 +286,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   #takeRole(): void {
     this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
     if (!this.isLeader) {
-      this.#leader?.end()
-      this.#leader = null
+      this.#endLeaderRole()
       this.#follower = new FollowerRole(this.#followerHost())
-      // The leader may be as stale as this log, and let it join the ISR before its own comparison.
-      if (!this.#image.isr.includes(this.#localBrokerId)) this.remote?.comparison.doubt()
+      this.#prepareComparison()
       return
     }
     this.#follower = null
@@ -293,12 +296,30 @@ export class Partition implements FollowedPartition, TieredPartition {
     // The copy of another log may have ended early. What comes from now on has all its deletions.
     this.removedDeletions.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
-      // The election may have been unclean.
-      if (this.#image.isr.length === 1 && this.#image.replicas.length > 1) this.remote?.comparison.doubt()
-      this.remote?.comparison.elected()
+      this.#prepareComparison()
       this.#leader = this.#newLeader()
     } else this.#leader.beginTerm(this.#image)
     this.#leader.advance()
+  }
+
+  #endLeaderRole(): void {
+    this.#leader?.end()
+    this.#leader = null
+  }
+
+  /** When a role begins, and when tiering does. */
+  #prepareComparison(): void {
+    if (this.#mayLackCommitted) this.remote?.comparison.doubt()
+    if (this.isLeader) this.remote?.comparison.elected()
+  }
+
+  /**
+   * The election of a leader that is alone in the ISR may have been unclean. A replica outside the ISR may join that of such a leader
+   * before its comparison.
+   */
+  get #mayLackCommitted(): boolean {
+    const { isr, replicas } = this.#image
+    return this.isLeader ? isr.length === 1 && replicas.length > 1 : !isr.includes(this.#localBrokerId)
   }
 
   #newLeader(): LeaderRole {
@@ -395,6 +416,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#rules = rules
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
+    // The image that enables tiering may be the first in a long time.
+    if (before.remote === null && this.isTiered) this.#prepareComparison()
     this.#leader?.configure(rules)
   }
 

@@ -112,9 +112,6 @@ function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
   if (mayHaveNewLeader && !isServedWithoutSession(found, asked))
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   const diverging = divergence(found, asked)
-  // The object store may have the records that this consumer has read, and more.
-  if (!fetch.isFollower && (diverging !== null || isOutOfRange(found, asked)) && found.isEndUnknown)
-    return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
   // A follower that has copied a compacted log does not know epochs without records. It has everything that the consumer has read.
   const lacksRead = diverging !== null && diverging.endOffset < asked.fetchOffset
@@ -300,8 +297,16 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   // This replica was elected while it truncates its log. Its epochs and offsets are not valid until that is done.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
-  if (follower === null) return null
+  if (follower === null) return awaitsComparison(partition, asked) ? 'NOT_LEADER_OR_FOLLOWER' : null
   return partition.leaderRole!.hasRemovedDeletionsOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
+}
+
+/**
+ * Every response has the high watermark, and the records of the object store may replace the last ones of this log. An empty log waits for
+ * a whole outage, though. Its consumers at offset 0 have no position to lose, and would retry an error without a pause.
+ */
+function awaitsComparison(partition: Partition, { fetchOffset }: FetchPartition): boolean {
+  return partition.isEndUnknown && (partition.isComparing || partition.logEndOffset > 0 || fetchOffset > 0)
 }
 
 function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {

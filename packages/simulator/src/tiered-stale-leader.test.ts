@@ -1,0 +1,85 @@
+/** Ways in which a log that lacks uploaded records becomes the leader's. In each, it is compared with the manifest before it serves. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
+import type { PartitionImage } from '@ottla/metadata'
+import { copyOf, restore } from './disk-copy.ts'
+import { DATA_DIRECTORY } from './machine.ts'
+import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+
+type Fixture = Awaited<ReturnType<typeof tieredFixture>>
+
+const SETTINGS = { 'replica.lag.time.max.ms': '2000' }
+
+/** Broker 3 uploads the records below offset 9, and stops. Broker 2, which has two records, is elected. */
+async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>): Promise<void> {
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(8)
+  await time.run(5000)
+  await cluster.stopBroker(3)
+  await meanwhile?.()
+  void electLeaders(client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  await time.untilTrue(() => w.state().leader === 2)
+  await time.run(5000)
+}
+
+// A broker whose watch was compacted gets many changes in one image. The mocks leave out the images in between.
+test('a former leader that has missed the epoch of another one', async (t) => {
+  await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
+  const { cluster } = w
+  await cluster.stopBroker(3)
+  await cluster.startBroker(3)
+  await w.put(2)
+  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  await cluster.time.run(3000)
+  const partition = w.held(2)
+  const update = partition.update.bind(partition)
+  t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
+  await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await electStaleReplica(w)
+  assert.deepEqual(await w.read(), numbers(9))
+})
+
+test('a replica that learns of tiering and of its election at once', async (t) => {
+  await using w = await tieredFixture({ replicas: [3, 2], configs: { 'remote.storage.enable': 'false' } })
+  const { cluster } = w
+  await w.put(2)
+  await cluster.time.run(1000)
+  const partition = w.held(2)
+  const configure = partition.configure.bind(partition)
+  t.mock.method(
+    partition,
+    'configure',
+    (...args: Parameters<typeof configure>) => partition.isLeader && configure(...args),
+  )
+  cluster.pauseBroker(2)
+  await cluster.time.untilTrue(() => w.state().isr.length === 1)
+  const changes = [{ name: 'remote.storage.enable', operation: 'set', value: 'true' }] as const
+  await cluster.time.until(incrementalAlterConfigs(w.client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+  await electStaleReplica(w, () => {
+    cluster.continueBroker(2)
+    return cluster.time.run(5000)
+  })
+  assert.deepEqual(await w.read(), numbers(9))
+})
+
+test('the only replica, from a backup without records', async () => {
+  await using w = await tieredFixture({ replicas: [2] })
+  const { cluster } = w
+  const { time } = cluster
+  await time.run(3000)
+  const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
+  const restoreMetadata = cluster.snapshotMetadata()
+  await w.put(10)
+  await time.run(5000)
+  for (const [id, copy] of disks) {
+    cluster.crashBroker(id, { power: false })
+    cluster.replaceDisk(id)
+    restore(cluster.disk(id), copy)
+  }
+  restoreMetadata()
+  cluster.objects.latencyMs.get = 2000
+  await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+  assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
+})
