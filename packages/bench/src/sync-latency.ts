@@ -36,7 +36,7 @@
 import { tmpdir } from 'node:os'
 import { parseArgs } from 'node:util'
 import { NodeDisk } from '@ottla/base/disk'
-import { type Client, isRetriable, listOffsets, openClient, withRetries } from '@ottla/client'
+import { type Client, listOffsets, openClient, retryRequest } from '@ottla/client'
 import { createPartitions, createTopics, describeTopics, type Outcome } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
 import { ApacheKafka } from '../../../tests/support/apache-kafka.ts'
@@ -266,8 +266,7 @@ async function untilLed(client: Client, topic: string, partitions: number): Prom
     const led = found!.partitions.filter(({ leader }) => leader >= 0).length
     if (led < partitions) throw new ProtocolError('LEADER_NOT_AVAILABLE', `Only ${led} of ${partitions} have a leader`)
   }
-  const { backoff, ports } = client
-  await withRetries(listed, { backoff, ports, timeoutMs: LEADERS_MS_MAX, canRetry: isRetriable })
+  await retryRequest(client, listed, { timeoutMs: LEADERS_MS_MAX })
   const ends = Array.from({ length: partitions }, (_, partition) => ({ topic, partition, at: 'end' as const }))
   await listOffsets(client, ends, { timeoutMs: LEADERS_MS_MAX })
 }

@@ -5,7 +5,7 @@ import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlt
 import { parsePair, UsageError } from './arguments.ts'
 import { type CommandContext, print } from './context.ts'
 import { throwFirst } from './exit-codes.ts'
-import { untilAnswered } from './retried-changes.ts'
+import { retryChange } from './retry-change.ts'
 
 /** Throws UsageError if neither option is given. */
 export function changesOf(options: { set?: readonly string[]; unset?: readonly string[] }): ConfigChange[] {
@@ -23,7 +23,7 @@ export async function alterConfigs(
   { resource, changes }: { readonly resource: ConfigResource; readonly changes: readonly ConfigChange[] },
 ): Promise<void> {
   const alterations = [{ resource, changes }]
-  const outcomes = await untilAnswered(
+  const outcomes = await retryChange(
     client,
     async () => await incrementalAlterConfigs(client, alterations, { signal }),
     { signal },

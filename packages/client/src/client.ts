@@ -14,7 +14,7 @@ import { Connections } from './connections.ts'
 import { Metadata } from './metadata.ts'
 import { checkOptions } from './option-names.ts'
 import type { NewCompress } from './producer/compressor.ts'
-import { type Backoff, DEFAULT_BACKOFF, isRetriable, withRetries } from './retry.ts'
+import { type Backoff, DEFAULT_BACKOFF, retryRequest } from './retry.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 
@@ -74,10 +74,11 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   if (typeof ssl === 'object') checkOptions('ssl', ssl)
   if (sasl !== undefined) checkOptions('sasl', sasl)
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
-  const { backoff, ports } = client
-  const bounds = { backoff, ports, timeoutMs: options.waitForBrokersMs ?? 0, canRetry: isRetriable, ...abort }
   try {
-    await withRetries(() => client.metadata.refresh(abort), bounds)
+    await retryRequest(client, () => client.metadata.refresh(abort), {
+      timeoutMs: options.waitForBrokersMs ?? 0,
+      ...abort,
+    })
     return client
   } catch (error) {
     await client[Symbol.asyncDispose]()

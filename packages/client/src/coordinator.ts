@@ -17,7 +17,7 @@ import { abortOf } from './abort.ts'
 import type { Client } from './client.ts'
 import type { BrokerConnection } from './connection.ts'
 import type { Lane } from './connections.ts'
-import { isLostConnection, isRetriable, withRetries } from './retry.ts'
+import { isLostConnection, isRetriable, retryRequest } from './retry.ts'
 
 export interface CoordinatorCall<A extends AnyApi> {
   readonly api: A
@@ -118,9 +118,7 @@ export class Coordinator {
         throw error
       }
     }
-    const { backoff, ports } = this.client
-    const bounds = { backoff, ports, timeoutMs: call.retryForMs, canRetry: isRetriable, ...abortOf(call) }
-    const answer = await withRetries(attempt, bounds)
+    const answer = await retryRequest(this.client, attempt, { timeoutMs: call.retryForMs, ...abortOf(call) })
     return { answer, mayBeDone }
   }
 

@@ -14,7 +14,7 @@ export {
   type StandardSchema,
 } from './formats.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
-export { type Backoff, isLostConnection, isRetriable, withRetries } from './retry.ts'
+export { type Backoff, isLostConnection, isRetriable, retryRequest } from './retry.ts'
 export type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 export type { PemText, SslOptions } from './ssl.ts'
 export { type OpenTelemetryApi, Tracing } from './tracing.ts'

@@ -1,6 +1,6 @@
 /** Owns retries: which errors are worth another attempt, and how long to wait between attempts. */
 import type { Random } from '@ottla/base'
-import { type Clock, repeat, type Timers } from '@ottla/base/time'
+import { type Clock, retry, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { BrokersUnreachableError, ConnectionClosedError, RequestTimeoutError } from './errors.ts'
 
@@ -43,24 +43,33 @@ export function isLostConnection(error: unknown): boolean {
   return error instanceof Error && error.name === 'NetworkError'
 }
 
-export interface RetryOptions {
-  /** A function gives the one for the last error. */
-  readonly backoff: Backoff | ((error: unknown) => Backoff)
+/** The part of a client that retries need. */
+interface Requester {
+  readonly backoff: Backoff
   readonly ports: { readonly clock: Clock; readonly timers: Timers; readonly random: Random }
-  /** For all attempts together, in ms. */
-  readonly timeoutMs: number
-  readonly canRetry: (error: unknown) => boolean
-  readonly signal?: AbortSignal
 }
 
-/** Returns the result of the first attempt that succeeds. Rejects with the last error if none succeeds in time. */
-export function withRetries<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
-  const { clock, timers, random } = options.ports
-  const deadlineMs = clock.monotonicMs() + options.timeoutMs
-  const waitMs = (error: unknown, failures: number): number | null => {
-    const backoff = typeof options.backoff === 'function' ? options.backoff(error) : options.backoff
-    const plannedMs = backoffMs(failures, { backoff, random })
-    return options.canRetry(error) && clock.monotonicMs() + plannedMs <= deadlineMs ? plannedMs : null
-  }
-  return repeat(attempt, { timers, signal: options.signal, waitMs })
+export interface RetryRequestOptions {
+  /** For all attempts together, in ms. */
+  readonly timeoutMs: number
+  /** Default: `isRetriable`. */
+  readonly canRetry?: (error: unknown) => boolean
+  /** The backoff after this error. Default: the client's. */
+  readonly backoffOf?: (error: unknown) => Backoff
+  readonly signal?: AbortSignal | undefined
+}
+
+/** `retry` with the client's policy: exponential backoff with jitter, until a timeout. */
+export function retryRequest<T>(
+  { backoff, ports: { clock, timers, random } }: Requester,
+  attempt: () => Promise<T>,
+  { timeoutMs, canRetry = isRetriable, backoffOf = () => backoff, signal }: RetryRequestOptions,
+): Promise<T> {
+  return retry(attempt, {
+    timers,
+    canRetry,
+    backoffMs: (failures, error) => backoffMs(failures, { backoff: backoffOf(error), random }),
+    deadline: { clock, atMs: clock.monotonicMs() + timeoutMs },
+    signal,
+  })
 }

@@ -117,4 +117,8 @@ export {
   StoreUnavailable,
   type WatchEvent,
 } from './store/metadata-store.ts'
-export { STORE_AWAY_PAUSE_MS, type UntilAvailableOptions, untilAvailable } from './store/until-available.ts'
+export {
+  retryWhileUnavailable,
+  STORE_RETRY_BACKOFF_MS,
+  type StoreRetryOptions,
+} from './store/retry-while-unavailable.ts'

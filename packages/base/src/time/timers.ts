@@ -43,3 +43,21 @@ export async function sleepWith(after: (wake: () => void) => Timer, signal: Abor
     signal?.removeEventListener('abort', abort)
   }
 }
+
+/** Resolves after all input that is ready has been read. Long work on the event loop waits for it from time to time. */
+export function nextTurn(timers: Pick<Timers, 'endOfTurn'>): Promise<void> {
+  const { promise, resolve } = deferred<void>()
+  timers.endOfTurn(resolve)
+  return promise
+}
+
+export interface PauseOptions {
+  readonly timers: Pick<Timers, 'sleep'>
+  /** Ends the pause. */
+  readonly signal: AbortSignal
+}
+
+/** Resolves after `delayMs`, or at once when the signal aborts. Never rejects: a loop looks at its signal by itself. */
+export async function pause(delayMs: number, { timers, signal }: PauseOptions): Promise<void> {
+  await timers.sleep(delayMs, { signal }).catch(() => undefined)
+}

@@ -12,10 +12,10 @@ import {
   firstUserKey,
   type MetadataStore,
   type MetadataWatcher,
+  retryWhileUnavailable,
   type ScramUser,
   scramKey,
   scramUserKey,
-  untilAvailable,
 } from '@ottla/metadata'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
@@ -163,7 +163,10 @@ async function addUser(user: ScramUser, options: FirstUsersOptions): Promise<'ad
   const mark = firstUserKey(user)
   const { signal } = new AbortController()
   for (;;) {
-    const { revision, entries } = await untilAvailable(() => store.read(mark, { signal }), { ...options, signal })
+    const { revision, entries } = await retryWhileUnavailable(() => store.read(mark, { signal }), {
+      ...options,
+      signal,
+    })
     await watcher.reached(revision)
     const isThere = watcher.image.scramUsers.has(scramUserKey(user))
     if (entries.some(({ key }) => key === mark)) return isThere ? 'exists' : 'removed'

@@ -6,7 +6,7 @@
  * not committed. The settings of the link record such groups, because another controller may continue while the group is idle.
  */
 import { forEachAtOnce, getOrInsert } from '@ottla/base'
-import { type Client, Coordinator, withRetries } from '@ottla/client'
+import { type Client, Coordinator, retryRequest } from '@ottla/client'
 import { incrementalAlterConfigs, listGroups, type MirrorDescription } from '@ottla/client/admin'
 import { type CommittedOffset, commitOnce, fetchOnce } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
@@ -152,7 +152,10 @@ export class MirroredOffsets {
     const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
     const commit = { offsets, identity: null, unlessSubscribed: true, ...bounds }
-    const outcomes = await retried(here, bounds, async () => await commitOnce(here, commit))
+    const outcomes = await retryRequest(here.client, async () => await commitOnce(here, commit), {
+      canRetry,
+      ...bounds,
+    })
     const failed = outcomes.filter(({ error }) => error !== 'NONE')
     const places = new Set(failed.map(placeOf))
     for (const row of rows) if (!places.has(placeOf(row))) committed.set(placeOf(row), row.offset)
@@ -176,13 +179,12 @@ export class MirroredOffsets {
 
 export async function committedIn(coordinator: Coordinator, bounds: Bounds): Promise<CommittedOffset[]> {
   const call = { partitions: null, identity: null, ...bounds }
-  return await retried(coordinator, bounds, async () => await fetchOnce(coordinator, call))
+  return await retryRequest(coordinator.client, async () => await fetchOnce(coordinator, call), { canRetry, ...bounds })
 }
 
 /** The coordinator may have moved, or may be loading. */
-async function retried<T>({ client }: Coordinator, bounds: Bounds, attempt: () => Promise<T>): Promise<T> {
-  const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
-  return await withRetries(attempt, { backoff: client.backoff, ports: client.ports, canRetry, ...bounds })
+function canRetry(error: unknown): boolean {
+  return error instanceof ProtocolError && error.retriable
 }
 
 interface Place {

@@ -1,6 +1,6 @@
 /** Reads single stretches of a partition from either cluster of a link, and decides whether two batches are the same. */
 
-import { type Client, withRetries } from '@ottla/client'
+import { type Client, retryRequest } from '@ottla/client'
 import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -26,8 +26,7 @@ export interface Bounds {
  */
 export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
   const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
-  const retries = { backoff: client.backoff, ports: client.ports, canRetry, ...bounds }
-  return await withRetries(async () => await fetchOnce(client, read, bounds), retries)
+  return await retryRequest(client, async () => await fetchOnce(client, read, bounds), { canRetry, ...bounds })
 }
 
 async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 1 }: BatchRead, bounds: Bounds) {

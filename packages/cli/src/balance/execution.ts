@@ -19,7 +19,7 @@ import {
 } from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
 import type { BalancePlan, Move } from './plan.ts'
-import { insist, isPassing, PATIENCE_MS } from './retries.ts'
+import { isPassing, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 
@@ -30,7 +30,7 @@ const CHECK_INTERVAL_MS = 500
 const STRAY_MS_MAX = 5_000
 /** While all moves wait for missing brokers or for a leader, checks become rarer. */
 const STUCK_INTERVAL_MS_MAX = 30_000
-/** In this time a broker can restart. After it the user is told what the moves wait for, and after PATIENCE_MS the run fails. */
+/** In this time a broker can restart. After it the user is told what the moves wait for, and after OUTAGE_MS_MAX the run fails. */
 const STUCK_TOLD_MS = 60_000
 /** How long the end of a run waits for missing brokers, to remove their throttle. */
 const GONE_MS_MAX = 60_000
@@ -122,18 +122,18 @@ export class Execution {
    */
   async run(): Promise<readonly Error[]> {
     try {
-      if (await this.#insist(() => this.#removeLeftovers())) this.#options.onLeftoverThrottle()
-      await this.#insist(() => this.#beginThrottle())
+      if (await this.#retry(() => this.#removeLeftovers())) this.#options.onLeftoverThrottle()
+      await this.#retry(() => this.#beginThrottle())
       while (this.#waiting.length > 0 || this.#running.size > 0) await this.#step()
     } finally {
       if (this.#running.size === 0) await this.#endThrottle()
     }
-    if (!this.#options.isOfUser) await this.#insist(() => this.#electPreferred())
+    if (!this.#options.isOfUser) await this.#retry(() => this.#electPreferred())
     return this.#errors
   }
 
-  async #insist<T>(ask: () => Promise<T>): Promise<T> {
-    return await insist(this.#client, ask, this.#options)
+  async #retry<T>(ask: () => Promise<T>): Promise<T> {
+    return await retryDuringOutage(this.#client, ask, this.#options)
   }
 
   /** Without brokers that joined after the plan: it does not use them, and this client may not know their addresses. */
@@ -157,11 +157,11 @@ export class Execution {
   async #endThrottle(): Promise<void> {
     const { signal, onThrottleLeft } = this.#options
     const remove = () => this.#throttle.removeAll()
-    let gone = await (signal.aborted ? remove() : this.#insist(remove))
+    let gone = await (signal.aborted ? remove() : this.#retry(remove))
     for (let waitedMs = 0; gone.length > 0 && waitedMs < GONE_MS_MAX && !signal.aborted; ) {
       await pause(STUCK_INTERVAL_MS_MAX, { timers: this.#client.ports.timers, signal })
       waitedMs += STUCK_INTERVAL_MS_MAX
-      gone = await (signal.aborted ? remove() : this.#insist(remove))
+      gone = await (signal.aborted ? remove() : this.#retry(remove))
     }
     if (gone.length > 0) onThrottleLeft(gone)
   }
@@ -172,7 +172,7 @@ export class Execution {
     await this.#startMore()
     const pauseMs = Math.min(STUCK_INTERVAL_MS_MAX, Math.max(CHECK_INTERVAL_MS, this.#stuckMs))
     await this.#client.ports.timers.sleep(pauseMs, { signal })
-    await this.#insist(() => this.#check(pauseMs))
+    await this.#retry(() => this.#check(pauseMs))
   }
 
   async #check(pauseMs: number): Promise<void> {
@@ -195,7 +195,7 @@ export class Execution {
     }
     const wasTold = this.#stuckMs >= STUCK_TOLD_MS
     this.#stuckMs += pauseMs
-    if (this.#stuckMs >= PATIENCE_MS) throw stuck
+    if (this.#stuckMs >= OUTAGE_MS_MAX) throw stuck
     if (!wasTold && this.#stuckMs >= STUCK_TOLD_MS) this.#options.onTrouble(stuck)
   }
 
@@ -254,10 +254,10 @@ export class Execution {
     const next = this.#waiting.splice(0, Math.max(0, MOVES_IN_FLIGHT_MAX - this.#running.size))
     if (next.length === 0) return
     const moves = new Map(next.map((move) => [keyOf(move), { ...move, adding: addedBy(move) }]))
-    await this.#insist(() => this.#throttle.addReplicas([...moves.values()]))
+    await this.#retry(() => this.#throttle.addReplicas([...moves.values()]))
     // Count the moves before the request: if its response is lost, they may have started.
     for (const [key, move] of moves) this.#running.set(key, move)
-    await this.#insist(() => this.#start(moves))
+    await this.#retry(() => this.#start(moves))
   }
 
   /** Removes from `moves` those that the cluster has answered. Starting a move twice does no harm. */

@@ -4,7 +4,7 @@ import { parseKnown, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 
 const EVERY = '*'
 /** The names that brokers accept for topics. */
@@ -75,7 +75,7 @@ export async function add(context: CommandContext, principal: string, options: R
   const notes = new Set(acls.map(checkedAcl).filter((note) => note !== null))
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  const outcomes = await untilAnswered(client, async () => await createAcls(client, acls, { signal }), { signal })
+  const outcomes = await retryChange(client, async () => await createAcls(client, acls, { signal }), { signal })
   const added = acls.filter((_, index) => outcomes[index]!.error === null)
   if (added.length > 0) await show(context, added, options)
   for (const note of notes) context.streams.writeError(note)
@@ -98,7 +98,7 @@ export async function remove(
   const keep = (acls: readonly Acl[]): void => {
     for (const acl of acls) removed.set(JSON.stringify(acl), acl)
   }
-  await untilAnswered(
+  await retryChange(
     client,
     async () => {
       // If the answer is lost, only this look tells what was there.

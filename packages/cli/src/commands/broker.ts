@@ -8,7 +8,7 @@ import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.t
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 
 /** Throws NotFoundError if one of these brokers is not in the cluster. */
 async function openClient(
@@ -100,7 +100,7 @@ export async function disks(
 export async function unregister(context: CommandContext, broker: number, options: BrokerOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  await untilAnswered(
+  await retryChange(
     client,
     async (mayBeDone) => {
       await unregisterBroker(client, broker, { signal }).catch((error: Error & { readonly error?: unknown }) => {

@@ -8,7 +8,7 @@ import type { Client } from '@ottla/client'
 import { UsageError } from '../arguments.ts'
 import { type BalancePlan, type BrokerLoad, type Move, planBalance, TooFewBrokersError } from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
-import { insist } from '../balance/retries.ts'
+import { retryDuringOutage } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { keyOf, readCluster, type Snapshot } from '../balance/snapshot.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -100,13 +100,13 @@ async function moveAll(
   let work = first
   let done = 0
   const progress = new BalanceProgress(context.streams, context.clock)
-  const patience = { signal: context.signal, onTrouble: (error: Error) => progress.trouble(error) }
+  const outage = { signal: context.signal, onTrouble: (error: Error) => progress.trouble(error) }
   const { drained } = options
   const again = `ottla cluster ${drained === null ? 'balance' : `drain ${drained}`} --execute`
   for (let rounds = 1; ; rounds++) {
     done += await runMoves(context, work, { ...options, again, progress })
     moves.push(...work.plan.moves)
-    work = await insist(options.client, () => look(context, options), patience)
+    work = await retryDuringOutage(options.client, () => look(context, options), outage)
     const left = work.plan.moves.length
     const isDone = left === 0 && work.snapshot.running.length === 0
     const ended = done === 1 ? 'The move is done. ' : `All ${done} moves are done. `

@@ -4,7 +4,7 @@ import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
 
 const LEVEL_MAX = 32_767
@@ -20,7 +20,7 @@ export async function elect(
   const { signal } = context
   const partitions = selected === undefined ? {} : { partitions: await resolvePartitions(client, selected, signal) }
   const election = options.unclean === true ? 'unclean' : 'preferred'
-  const outcomes = await untilAnswered(
+  const outcomes = await retryChange(
     client,
     async (mayBeDone) => {
       // The brokers do not tell the leaders that they have elected before.
@@ -60,7 +60,7 @@ export async function features(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   if (updates.length > 0)
-    await untilAnswered(
+    await retryChange(
       client,
       async (mayBeDone) => {
         const levels = new Map(

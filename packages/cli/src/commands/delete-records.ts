@@ -11,7 +11,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { json, NOTHING_DELETED, table } from '../output.ts'
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
 export interface DeleteRecordsOptions extends BrokerOptions {
@@ -112,7 +112,7 @@ async function carryOut(
   const wanted = deletions.map(({ topic, partition, begins }) => ({ topic, partition, beforeOffset: begins }))
   const byPlace = new Map(deletions.map((row) => [partitionKey(row), row]))
   try {
-    const outcomes = await untilAnswered(client, async () => await deleteRecords(client, wanted, { signal }), {
+    const outcomes = await retryChange(client, async () => await deleteRecords(client, wanted, { signal }), {
       signal,
     })
     const done = outcomes.filter(({ error }) => error === null)

@@ -20,7 +20,7 @@ import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError, throwFirst } from '../exit-codes.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000
@@ -79,7 +79,7 @@ export async function abort(
     await print(context, `${table(COLUMNS, [cellsOf(transaction)])}${plan}.\n`)
   }
   if (isExecuted)
-    await untilAnswered(
+    await retryChange(
       client,
       async (mayBeDone) => {
         if (!mayBeDone || (await isOpen(client, transaction, signal)))

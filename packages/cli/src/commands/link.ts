@@ -21,7 +21,7 @@ import { fileSettings } from '../client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { DeniedError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
 
 interface CreateOptions extends BrokerOptions, AcceptOptions {
@@ -170,7 +170,7 @@ export async function alter(
 async function change(context: CommandContext, client: Client, alteration: Alteration): Promise<void> {
   const { signal } = context
   const act = async () => (await incrementalAlterConfigs(client, [alteration], { signal })).map(({ error }) => error)
-  throwFirst(await untilAnswered(client, act, { signal }))
+  throwFirst(await retryChange(client, act, { signal }))
 }
 
 async function settingsOf(client: Client, name: string, { signal }: CommandContext) {

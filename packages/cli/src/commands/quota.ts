@@ -4,7 +4,7 @@ import { parseRate, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { bytesText, json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 
 export interface EntityOptions extends BrokerOptions {
   readonly user?: string
@@ -76,7 +76,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   throwFirst(
-    await untilAnswered(client, async () => await alterQuotas(client, [{ entity, values }], { signal }), { signal }),
+    await retryChange(client, async () => await alterQuotas(client, [{ entity, values }], { signal }), { signal }),
   )
   const found = await listQuotas(client, entity, { signal: context.signal })
   // The answer also has entities with more names than these.

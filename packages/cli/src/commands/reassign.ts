@@ -12,7 +12,7 @@ import {
 import { UsageError } from '../arguments.ts'
 import type { Move } from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
-import { insist, isPassing, type PatienceOptions } from '../balance/retries.ts'
+import { isPassing, type OutageOptions, retryDuringOutage } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { keyOf, presentBrokers, readCluster } from '../balance/snapshot.ts'
 import { Throttle } from '../balance/throttle.ts'
@@ -63,7 +63,7 @@ export async function carryOut(
     return await show(context, steps, { ...options, said })
   }
   if (throttle !== undefined) return await moveThrottled(context, steps, { ...options, throttle })
-  const outcomes = await alter(client, wanted, patienceOf(context))
+  const outcomes = await alter(client, wanted, outageOptionsOf(context))
   const refused = new Set(outcomes.filter(({ error }) => error !== null).map(keyOf))
   const begun = steps.filter((step) => !refused.has(keyOf(step)))
   const there = begun.filter(({ from, to }) => from.join() === to.join()).length
@@ -166,17 +166,17 @@ export async function moves(
     if (options.json === true) context.streams.writeError(text)
     else await print(context, text)
   }
-  if (running.length > 0) await cancelAll(client, running, { patience: patienceOf(context), tell })
+  if (running.length > 0) await cancelAll(client, running, { outage: outageOptionsOf(context), tell })
   if (await removeThrottle(context, client)) await tell('The throttle of reassignments is removed.\n')
 }
 
 async function cancelAll(
   client: Client,
   running: readonly { readonly topic: string; readonly partition: number }[],
-  { patience, tell }: { readonly patience: PatienceOptions; readonly tell: (text: string) => Promise<void> },
+  { outage, tell }: { readonly outage: OutageOptions; readonly tell: (text: string) => Promise<void> },
 ): Promise<void> {
   const taken = running.map(({ topic, partition }) => ({ topic, partition, replicas: null }))
-  const outcomes = await alter(client, taken, patience)
+  const outcomes = await alter(client, taken, outage)
   // A move that has ended meanwhile, or whose cancellation was not answered, is not in progress.
   const errors = outcomes.map(({ error }) => (error?.error === 'NO_REASSIGNMENT_IN_PROGRESS' ? null : error))
   const cancelled = outcomes.filter(({ error }) => error === null).length
@@ -192,10 +192,10 @@ async function removeThrottle(context: CommandContext, client: Client): Promise<
     const names = (await listTopics(client, context)).map(({ name }) => name)
     return await new Throttle(client).removeLeftovers(names, [...(await presentBrokers(client, context))])
   }
-  return await insist(client, remove, patienceOf(context))
+  return await retryDuringOutage(client, remove, outageOptionsOf(context))
 }
 
-function patienceOf({ signal, streams, clock }: CommandContext): PatienceOptions {
+function outageOptionsOf({ signal, streams, clock }: CommandContext): OutageOptions {
   const progress = new BalanceProgress(streams, clock)
   return { signal, onTrouble: (error) => progress.trouble(error) }
 }
@@ -204,10 +204,10 @@ function patienceOf({ signal, streams, clock }: CommandContext): PatienceOptions
 async function alter(
   client: Client,
   wanted: readonly Reassignment[],
-  patience: PatienceOptions,
+  outage: OutageOptions,
 ): Promise<ReassignmentOutcome[]> {
-  const { signal } = patience
-  return await insist(
+  const { signal } = outage
+  return await retryDuringOutage(
     client,
     async () => {
       const outcomes = await alterPartitionReassignments(client, wanted, { signal })
@@ -215,7 +215,7 @@ async function alter(
       if (passing !== undefined) throw passing.error
       return outcomes
     },
-    patience,
+    outage,
   )
 }
 

@@ -19,7 +19,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, fields, json, NOTHING_DELETED, table } from '../output.ts'
 import { offsetsWherePossible } from '../reading/partition-offsets.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 import type { ReassignOptions as ReplicaOptions } from './reassign.ts'
 import { replicationOf } from './topic-list.ts'
 
@@ -51,7 +51,7 @@ export async function create(context: CommandContext, names: readonly string[], 
   const asked = names.map((name) => ({ name, configs, ...sizes }))
   const topics = await modelled(context, client, { topics: asked, options })
   const existed = await existing(client, names, signal)
-  const answered = await untilAnswered(
+  const answered = await retryChange(
     client,
     async (mayBeDone) => {
       const outcomes = await createTopics(client, topics, { signal })
@@ -233,7 +233,7 @@ export async function remove(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const existed = await existing(client, names, signal)
-  const answered = await untilAnswered(
+  const answered = await retryChange(
     client,
     async (mayBeDone) => {
       const now = mayBeDone ? await existing(client, names, signal) : existed
@@ -266,7 +266,7 @@ export async function addPartitions(
   await using client = await context.openClient(options.bootstrap)
   const { total } = options
   const { signal } = context
-  await untilAnswered(
+  await retryChange(
     client,
     async (mayBeDone) => {
       const [outcome] = await createPartitions(client, [{ name, total }], { signal })

@@ -5,7 +5,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { inputLines } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { json, table } from '../output.ts'
-import { untilAnswered } from '../retried-changes.ts'
+import { retryChange } from '../retry-change.ts'
 
 export interface MechanismOptions extends BrokerOptions {
   readonly mechanism: UserCredential['mechanism']
@@ -29,14 +29,14 @@ export async function set(context: CommandContext, user: string, options: Mechan
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const credential = { user, password, mechanism: options.mechanism }
-  await untilAnswered(client, async () => await setUserCredential(client, credential, { signal }), { signal })
+  await retryChange(client, async () => await setUserCredential(client, credential, { signal }), { signal })
   await print(context, `User ${user} can log in with ${options.mechanism}\n`)
 }
 
 export async function remove(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  await untilAnswered(
+  await retryChange(
     client,
     async (mayBeDone) => {
       const deletion = deleteUserCredential(client, { user, mechanism: options.mechanism }, { signal })

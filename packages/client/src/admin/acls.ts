@@ -15,7 +15,7 @@ import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { Client } from '../client.ts'
-import { type AdminOptions, ask, askController, errorOf, Repeats } from './call.ts'
+import { type AdminOptions, ask, askController, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 
 /** What is left out matches everything. */
@@ -54,7 +54,7 @@ export async function createAcls(
     answer.results.map(({ errorCode }) => errorCode)
   const { results } = await askController(
     client,
-    { api: CreateAcls, request: { creations }, reads: false, repeats: new Repeats(), codes },
+    { api: CreateAcls, request: { creations }, reads: false, retryState: new RetryState(), codes },
     options,
   )
   return acls.map((acl, i) => {

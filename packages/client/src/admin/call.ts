@@ -12,7 +12,7 @@ import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { isUnknownHost } from '../connections.ts'
 import { BrokersUnreachableError } from '../errors.ts'
-import { isLostConnection, isRetriable, withRetries } from '../retry.ts'
+import { isLostConnection, isRetriable, retryRequest } from '../retry.ts'
 
 export interface AdminOptions {
   /** For all attempts together, in ms. 30,000 when left out. */
@@ -31,7 +31,7 @@ export interface Outcome {
  * For one change that has the same result if it is made twice. If the answer is lost, the request is sent again. If the
  * cluster then says that there is nothing to change, the first attempt has done it.
  */
-export class Repeats {
+export class RetryState {
   /** Why an attempt had no answer; null if each had one. */
   lost: unknown = null
 }
@@ -40,7 +40,7 @@ export interface ControllerCall<A extends AnyApi> {
   readonly api: A
   readonly request: RequestInputOf<A>
   readonly reads: boolean
-  readonly repeats?: Repeats
+  readonly retryState?: RetryState
   readonly versionMin?: number
   readonly codes: (answer: ResponseOf<A>) => readonly number[]
 }
@@ -54,11 +54,11 @@ const UNKNOWN_HOST_MS_MAX = 3000
 
 /**
  * Asks any broker, which forwards requests for the controller. After a lost connection only requests that change nothing
- * are repeated, and those with `repeats`.
+ * are repeated, and those with `retryState`.
  */
 export async function ask<A extends AnyApi>(
   client: Client,
-  call: Pick<ControllerCall<A>, 'api' | 'request' | 'reads' | 'repeats' | 'versionMin'> & {
+  call: Pick<ControllerCall<A>, 'api' | 'request' | 'reads' | 'retryState' | 'versionMin'> & {
     nodeId?: number
     versionMax?: number
   },
@@ -66,7 +66,7 @@ export async function ask<A extends AnyApi>(
 ): Promise<ResponseOf<A>> {
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
   const abort = abortOf(options)
-  const { api, request, reads, nodeId, versionMin, versionMax, repeats } = call
+  const { api, request, reads, nodeId, versionMin, versionMax, retryState } = call
   const lane = reads ? 'main' : 'change'
   const attempt = async (): Promise<ResponseOf<A>> => {
     const { connections } = client
@@ -80,7 +80,7 @@ export async function ask<A extends AnyApi>(
     try {
       return await connection.request(api, request, { timeoutMs: timeoutMs + ANSWER_MARGIN_MS, ...bounds })
     } catch (error) {
-      if (repeats !== undefined && isLostConnection(error)) repeats.lost ??= error
+      if (retryState !== undefined && isLostConnection(error)) retryState.lost ??= error
       throw error
     }
   }
@@ -89,13 +89,13 @@ export async function ask<A extends AnyApi>(
   const isHopeless = (error: unknown): boolean =>
     error instanceof BrokersUnreachableError ||
     (isUnknownHost(error) && clock.monotonicMs() - startMs >= UNKNOWN_HOST_MS_MAX)
-  const mayBeDone = (): boolean => repeats !== undefined && repeats.lost !== null
+  const mayBeDone = (): boolean => retryState !== undefined && retryState.lost !== null
   const canRetry = (error: unknown): boolean => isRetriable(error) && (mayBeDone() || (reads && !isHopeless(error)))
   try {
-    return await withRetries(attempt, { backoff: client.backoff, ports: client.ports, timeoutMs, canRetry, ...abort })
+    return await retryRequest(client, attempt, { timeoutMs, canRetry, ...abort })
   } catch (error) {
     // A later error would sound as if nothing had been changed.
-    throw mayBeDone() && isRetriable(error) ? repeats!.lost : error
+    throw mayBeDone() && isRetriable(error) ? retryState!.lost : error
   }
 }
 
@@ -160,7 +160,7 @@ function isBeyondQuota({ error }: Outcome): boolean {
 
 /** As `errorOf`, but null if the change was made by an attempt without an answer: these errors then say so. */
 export function errorUnlessDone(
-  { lost }: Repeats,
+  { lost }: RetryState,
   done: ErrorName,
   outcome: { what: string; code: number; message?: string | null },
 ): ProtocolError | null {

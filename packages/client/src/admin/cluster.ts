@@ -6,7 +6,7 @@ import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
-import { type AdminOptions, ask, errorOf, errorUnlessDone, Repeats } from './call.ts'
+import { type AdminOptions, ask, errorOf, errorUnlessDone, RetryState } from './call.ts'
 
 export interface ClusterDescription {
   readonly clusterId: string | null
@@ -82,11 +82,11 @@ export async function describeCluster(
 
 /** Removes a broker that will not come back. Throws if the cluster does not have the broker, or if it is alive. */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
-  const repeats = new Repeats()
-  const call = { api: UnregisterBroker, request: { brokerId: nodeId }, reads: false, repeats }
+  const retryState = new RetryState()
+  const call = { api: UnregisterBroker, request: { brokerId: nodeId }, reads: false, retryState }
   const { errorCode: code, errorMessage: message } = await ask(client, call, options)
   const what = `unregister broker ${nodeId}`
-  const error = errorUnlessDone(repeats, 'BROKER_ID_NOT_REGISTERED', { what, code, message })
+  const error = errorUnlessDone(retryState, 'BROKER_ID_NOT_REGISTERED', { what, code, message })
   if (error !== null) throw error
 }
 

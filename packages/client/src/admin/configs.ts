@@ -5,7 +5,7 @@ import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
 import type { Client } from '../client.ts'
-import { type AdminOptions, ask, errorOf, Repeats } from './call.ts'
+import { type AdminOptions, ask, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 
 const RESOURCE_TYPES = { topic: 2, broker: 4, 'broker-logger': 8, 'client-metrics': 16, group: 32, link: 120 } as const
@@ -103,7 +103,7 @@ export async function incrementalAlterConfigs(
     const request = { resources: [row], validateOnly: options.validateOnly ?? false }
     const answer = await ask(
       client,
-      { api: IncrementalAlterConfigs, request, reads: false, repeats: new Repeats(), ...nodeOf(resource) },
+      { api: IncrementalAlterConfigs, request, reads: false, retryState: new RetryState(), ...nodeOf(resource) },
       options,
     )
     const { errorCode = -1, errorMessage = null } = answer.responses[0] ?? {}

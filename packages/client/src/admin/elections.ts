@@ -3,7 +3,7 @@
 import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import type { Client } from '../client.ts'
-import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'
+import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, RetryState } from './call.ts'
 
 export interface ElectionOutcome {
   readonly topic: string
@@ -36,14 +36,14 @@ export async function electLeaders(
   const request = { electionType, topicPartitions, timeoutMs: options.timeoutMs ?? ADMIN_TIMEOUT_MS }
   const codes = ({ replicaElectionResults }: ResponseOf<typeof ElectLeaders>) =>
     replicaElectionResults.flatMap(({ partitionResult }) => partitionResult.map(({ errorCode }) => errorCode))
-  const repeats = new Repeats()
-  const answer = await askController(client, { api: ElectLeaders, request, reads: false, repeats, codes }, options)
+  const retryState = new RetryState()
+  const answer = await askController(client, { api: ElectLeaders, request, reads: false, retryState, codes }, options)
   const refused = errorOf('elect leaders', answer.errorCode)
   if (refused !== null) throw refused
   return answer.replicaElectionResults.flatMap(({ topic, partitionResult }) =>
     partitionResult.map(({ partitionId: partition, errorCode: code, errorMessage: message }) => {
       const what = `elect a leader of "${topic}-${partition}"`
-      const error = errorUnlessDone(repeats, 'ELECTION_NOT_NEEDED', { what, code, message })
+      const error = errorUnlessDone(retryState, 'ELECTION_NOT_NEEDED', { what, code, message })
       return { topic, partition, error, replicas: code === 0 ? message : null }
     }),
   )

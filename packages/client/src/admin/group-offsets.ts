@@ -17,7 +17,7 @@ import {
 } from '../consumer/group/offset-requests.ts'
 import { Coordinator } from '../coordinator.ts'
 import { listOffsets, type OffsetSpec, startOffsets } from '../offsets.ts'
-import { isRetriable, withRetries } from '../retry.ts'
+import { type RetryRequestOptions, retryRequest } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, errorOf, groupBounds } from './call.ts'
 import { checkList } from './forms.ts'
 import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffsets } from './share-group-offsets.ts'
@@ -49,8 +49,10 @@ export async function listGroupOffsets(
   options: AdminOptions = {},
 ): Promise<GroupOffset[]> {
   const coordinator = new Coordinator(client, groupId)
-  const own = await retried(client, options, () =>
-    fetchOnce(coordinator, { partitions: null, identity: null, ...abortOf(options) }),
+  const own = await retryRequest(
+    client,
+    () => fetchOnce(coordinator, { partitions: null, identity: null, ...abortOf(options) }),
+    boundsOf(options),
   )
   const committed: readonly (CommittedOffset & { readonly lag?: number })[] =
     own.length > 0 ? own : ((await listShareOffsets(coordinator, options)) ?? [])
@@ -115,8 +117,10 @@ export async function alterGroupOffsets(
     })
     if (altered !== null) return altered
   }
-  const outcomes = await retried(client, options, () =>
-    commitOnce(coordinator, { offsets, identity: null, ...abortOf(options) }),
+  const outcomes = await retryRequest(
+    client,
+    () => commitOnce(coordinator, { offsets, identity: null, ...abortOf(options) }),
+    boundsOf(options),
   )
   const isOther = outcomes.length > 0 && outcomes.every(({ error }) => error === 'GROUP_ID_NOT_FOUND')
   if (isOther) return await alterShareOffsets(coordinator, offsets, options)
@@ -185,8 +189,6 @@ export async function deleteGroupOffsets(
   )
 }
 
-async function retried<T>(client: Client, options: AdminOptions, attempt: () => Promise<T>): Promise<T> {
-  const { timeoutMs = ADMIN_TIMEOUT_MS } = options
-  const { backoff, ports } = client
-  return await withRetries(attempt, { backoff, ports, timeoutMs, canRetry: isRetriable, ...abortOf(options) })
+function boundsOf({ timeoutMs = ADMIN_TIMEOUT_MS, signal }: AdminOptions): RetryRequestOptions {
+  return { timeoutMs, signal }
 }

@@ -4,7 +4,7 @@ import { type ProtocolError, QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaNam
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
 import type { Client } from '../client.ts'
-import { type AdminOptions, ask, askController, errorOf, Repeats } from './call.ts'
+import { type AdminOptions, ask, askController, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 
 export interface ClientQuotas {
@@ -56,7 +56,7 @@ export async function alterQuotas(
   const request = { entries, validateOnly: false }
   const answer = await askController(
     client,
-    { api: AlterClientQuotas, request, reads: false, repeats: new Repeats(), codes },
+    { api: AlterClientQuotas, request, reads: false, retryState: new RetryState(), codes },
     options,
   )
   return answer.entries.map(({ errorCode, errorMessage }) => errorOf('change the quotas', errorCode, errorMessage))

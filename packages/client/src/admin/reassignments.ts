@@ -5,7 +5,7 @@ import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-parti
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
-import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'
+import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnlessDone, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 
 export interface Reassignment {
@@ -56,8 +56,8 @@ export async function alterPartitionReassignments(
     partitions: rows.map(({ partition: partitionIndex, replicas }) => ({ partitionIndex, replicas })),
   }))
   const request = { topics, timeoutMs: options.timeoutMs ?? ADMIN_TIMEOUT_MS }
-  const repeats = new Repeats()
-  const answer = await askToReassign(client, { request, repeats }, options)
+  const retryState = new RetryState()
+  const answer = await askToReassign(client, { request, retryState }, options)
   const refused = errorOf('reassign partitions', answer.errorCode, answer.errorMessage)
   if (refused !== null) throw refused
   return answer.responses.flatMap(({ name: topic, partitions }) =>
@@ -66,7 +66,7 @@ export async function alterPartitionReassignments(
       return {
         topic,
         partition,
-        error: errorUnlessDone(repeats, 'NO_REASSIGNMENT_IN_PROGRESS', { what, code, message }),
+        error: errorUnlessDone(retryState, 'NO_REASSIGNMENT_IN_PROGRESS', { what, code, message }),
       }
     }),
   )
@@ -74,10 +74,10 @@ export async function alterPartitionReassignments(
 
 async function askToReassign(
   client: Client,
-  { request, repeats }: { request: RequestInputOf<typeof AlterPartitionReassignments>; repeats: Repeats },
+  { request, retryState }: { request: RequestInputOf<typeof AlterPartitionReassignments>; retryState: RetryState },
   options: ReassignmentOptions,
 ): Promise<ResponseOf<typeof AlterPartitionReassignments>> {
-  const call = { api: AlterPartitionReassignments, request, reads: false, repeats, codes }
+  const call = { api: AlterPartitionReassignments, request, reads: false, retryState, codes }
   const { allowReplicationFactorChange = true } = options
   if (allowReplicationFactorChange) return await askController(client, call, options)
   const strict = { ...call, request: { ...request, allowReplicationFactorChange }, versionMin: FACTOR_CHANGE_SINCE }

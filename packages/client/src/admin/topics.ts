@@ -15,7 +15,7 @@ import {
   askController,
   errorOf,
   type Outcome,
-  Repeats,
+  RetryState,
   withinQuota,
 } from './call.ts'
 import { checkList } from './forms.ts'
@@ -90,8 +90,8 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   }
   const versionMin = usesDefaults ? DEFAULTS_VERSION_MIN : CreateTopics.versions[0]
   const codes = (answer: ResponseOf<typeof CreateTopics>) => answer.topics.map(({ errorCode }) => errorCode)
-  const repeats = new Repeats()
-  const call = { api: CreateTopics, request, reads: false, repeats, versionMin, codes }
+  const retryState = new RetryState()
+  const call = { api: CreateTopics, request, reads: false, retryState, versionMin, codes }
   const answer = await askController(client, call, options)
   const outcomes = answer.topics.map((row) => ({
     name: row.name,
@@ -101,7 +101,7 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
     ...(row.configs?.length ? { configs: new Map(row.configs.map(({ name, value }) => [name, value])) } : {}),
     error: errorOf(`create topic "${row.name}"`, row.errorCode, row.errorMessage),
   }))
-  const isKnown = repeats.lost === null || request.validateOnly
+  const isKnown = retryState.lost === null || request.validateOnly
   const settled = isKnown ? outcomes : await asCreated(client, { topics, outcomes }, options)
   return { outcomes: settled, throttleTimeMs: answer.throttleTimeMs }
 }
@@ -211,11 +211,11 @@ async function grow(
   const rows = topics.map(({ name, total: count }) => ({ name, count, assignments: null }))
   const request = { topics: rows, timeoutMs: timeoutOf(options), validateOnly: options.validateOnly ?? false }
   const codes = ({ results }: ResponseOf<typeof CreatePartitions>) => results.map(({ errorCode }) => errorCode)
-  const repeats = new Repeats()
-  const call = { api: CreatePartitions, request, reads: false, repeats, codes }
+  const retryState = new RetryState()
+  const call = { api: CreatePartitions, request, reads: false, retryState, codes }
   const answer = await askController(client, call, options)
   const found =
-    repeats.lost === null
+    retryState.lost === null
       ? []
       : await describeTopics(
           client,

@@ -12,7 +12,7 @@ import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { byTopic, fromTopics, type GroupPartition } from '../consumer/group/membership.ts'
 import { Coordinator } from '../coordinator.ts'
-import { withRetries } from '../retry.ts'
+import { retryRequest } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, ask, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
 
@@ -109,9 +109,8 @@ async function listAt(
   }
   // `ask` has repeated everything but an answer with an error, such as that of a coordinator that still loads its state.
   const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
-  const { backoff, ports } = client
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
-  const answer = await withRetries(attempt, { backoff, ports, timeoutMs, canRetry, ...abortOf(options) })
+  const answer = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
   return answer.transactionStates.map(({ transactionalId, producerId, transactionState: state }) => {
     return { transactionalId, coordinatorId: nodeId, producerId, state }
   })

@@ -11,7 +11,7 @@ import {
   scramOfCode,
 } from '@ottla/protocol/sasl'
 import type { Client } from '../client.ts'
-import { type AdminOptions, ask, askController, errorOf, errorUnlessDone, Repeats } from './call.ts'
+import { type AdminOptions, ask, askController, errorOf, errorUnlessDone, RetryState } from './call.ts'
 
 export interface UserCredential {
   readonly user: string
@@ -74,12 +74,12 @@ async function alter(
   options: AdminOptions,
 ): Promise<void> {
   const codes = ({ results }: ResponseOf<typeof AlterUserScramCredentials>) => results.map(({ errorCode }) => errorCode)
-  const repeats = new Repeats()
-  const call = { api: AlterUserScramCredentials, request, reads: false, repeats, codes }
+  const retryState = new RetryState()
+  const call = { api: AlterUserScramCredentials, request, reads: false, retryState, codes }
   const { results } = await askController(client, call, options)
   for (const { user, errorCode: code, errorMessage: message } of results) {
     const what = `change the login of user "${user}"`
-    const error = errorUnlessDone(repeats, 'RESOURCE_NOT_FOUND', { what, code, message })
+    const error = errorUnlessDone(retryState, 'RESOURCE_NOT_FOUND', { what, code, message })
     if (error !== null) throw error
   }
 }

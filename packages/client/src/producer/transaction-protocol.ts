@@ -25,7 +25,7 @@ import { byTopic } from '../consumer/group/membership.ts'
 import { type GroupOffsets, haveIds, topicsOf } from '../consumer/group/offset-requests.ts'
 import { Coordinator, type CoordinatorCall } from '../coordinator.ts'
 import { DeliveryTimeoutError, ProducerFencedError } from '../errors.ts'
-import { type Backoff, backoffMs, isRetriable, type RetryOptions, withRetries } from '../retry.ts'
+import { type Backoff, backoffMs, isRetriable, type RetryRequestOptions, retryRequest } from '../retry.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 
@@ -134,7 +134,7 @@ export class TransactionProtocol {
     // The last transaction is still open, or its end is not known.
     if (this.#isStarted) await this.abort()
     const { lane, signal } = this.#options
-    const connection = await this.#retried(async () => await this.#coordinator.connection(lane, { signal }))
+    const connection = await this.#retry(async () => await this.#coordinator.connection(lane, { signal }))
     const isVersion2 = connection.featureLevel('transaction.version') >= 2
     // With version 2 the first transaction needs a new epoch.
     if (this.#identity === null || (isVersion2 && !this.#isVersion2)) await this.#initProducerId()
@@ -388,18 +388,20 @@ export class TransactionProtocol {
       if (canFence && FENCED.includes(error)) throw this.#fence(error)
       throw new ProtocolError(error, this.#text(what, error))
     }
-    return await this.#retried(attempt, { signal, ...(canRetry === undefined ? {} : { canRetry }) })
+    return await this.#retry(attempt, { signal, ...(canRetry === undefined ? {} : { canRetry }) })
   }
 
-  async #retried<T>(
+  async #retry<T>(
     attempt: () => Promise<T>,
-    { signal = this.#options.signal, canRetry = isRetriable }: Partial<Pick<RetryOptions, 'signal' | 'canRetry'>> = {},
+    {
+      signal = this.#options.signal,
+      canRetry = isRetriable,
+    }: Partial<Pick<RetryRequestOptions, 'signal' | 'canRetry'>> = {},
   ): Promise<T> {
     const { client, timeoutMs } = this.#options
-    const { ports } = client
     const busy = { firstMs: BUSY_RETRY_MS, maxMs: BUSY_RETRY_MS }
-    const backoff = (error: unknown): Backoff => (isOneOf(error, ['CONCURRENT_TRANSACTIONS']) ? busy : client.backoff)
-    return await withRetries(attempt, { backoff, ports, timeoutMs, canRetry, signal })
+    const backoffOf = (error: unknown): Backoff => (isOneOf(error, ['CONCURRENT_TRANSACTIONS']) ? busy : client.backoff)
+    return await retryRequest(client, attempt, { backoffOf, timeoutMs, canRetry, signal })
   }
 
   #fence(error: ErrorName): ProducerFencedError {

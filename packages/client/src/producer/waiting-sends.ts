@@ -8,7 +8,7 @@ import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import { DeliveryTimeoutError, OverloadError } from '../errors.ts'
 import { topicError } from '../metadata.ts'
-import { isRetriable, withRetries } from '../retry.ts'
+import { isRetriable, retryRequest } from '../retry.ts'
 import type { ProducerSettings } from './producer-options.ts'
 import { copyOf, sizeOf } from './producer-record.ts'
 import type { RecordAccumulator, SendCall } from './record-accumulator.ts'
@@ -102,7 +102,7 @@ export class WaitingSends {
   async #findTopic({ again }: { again: boolean }): Promise<void> {
     const { topic, client, settings, signal } = this.#options
     const { topicTimeoutMs: timeoutMs, autoCreateTopics: autoCreate } = settings
-    const { metadata, backoff, ports } = client
+    const { metadata } = client
     const attempt = async (): Promise<void> => {
       if (again) await metadata.refresh({ signal })
       await metadata.find(topic, { timeoutMs, autoCreate, signal })
@@ -112,7 +112,7 @@ export class WaitingSends {
       if (error instanceof Error) this.#lastError = error
       return !this.isEmpty && !(error instanceof ProtocolError) && isRetriable(error)
     }
-    await withRetries(attempt, { backoff, ports, timeoutMs: Number.POSITIVE_INFINITY, canRetry, signal })
+    await retryRequest(client, attempt, { timeoutMs: Number.POSITIVE_INFINITY, canRetry, signal })
   }
 
   /** One timer is enough, because the calls run out of time in the order in which they came. */

@@ -9,7 +9,7 @@ import { listShareOffsets } from '../admin/share-group-offsets.ts'
 import { createTopics, type NewTopic } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
-import { isRetriable, withRetries } from '../retry.ts'
+import { retryRequest } from '../retry.ts'
 
 export interface GroupSettings {
   /** Null if the group has none. */
@@ -82,7 +82,7 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
   const offsets = await listShareOffsets(new Coordinator(client, name), {})
   // An earlier worker has waited, so a broker that is down need not delay this one.
   if (offsets !== null && offsets.length > 0) return
-  const { metadata, backoff, ports } = client
+  const { metadata } = client
   const group = { type: 'group', name } as const
   const check = async (): Promise<void> => {
     await metadata.refresh()
@@ -95,7 +95,7 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
       throw new ProtocolError('REQUEST_TIMED_OUT', `Cannot start the queue "${name}": ${reason}`)
     }
   }
-  await withRetries(check, { backoff, ports, timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isRetriable })
+  await retryRequest(client, check, { timeoutMs: ADMIN_TIMEOUT_MS })
 }
 
 export async function groupSettings(client: Client, name: string, options: AdminOptions = {}): Promise<GroupSettings> {
@@ -138,9 +138,8 @@ async function set(client: Client, resource: ConfigResource, settings: Settings)
 }
 
 async function knownEntriesOf(client: Client, resource: ConfigResource): Promise<readonly ConfigEntry[]> {
-  const { backoff, ports } = client
-  const retries = { backoff, ports, timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isUnknownTopic }
-  return await withRetries(() => entriesOf(client, resource), retries)
+  const retries = { timeoutMs: ADMIN_TIMEOUT_MS, canRetry: isUnknownTopic }
+  return await retryRequest(client, () => entriesOf(client, resource), retries)
 }
 
 async function entriesOf(

@@ -24,7 +24,7 @@ import {
 import { SchemaRegistryError } from '../errors.ts'
 import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
 import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
-import type { PatientRegistry } from './retrying-registry.ts'
+import type { RetryingRegistry } from './retrying-registry.ts'
 
 /** Deeper parts are not copied. */
 const SNAPSHOT_DEPTH_MAX = 100
@@ -53,7 +53,7 @@ export interface RegistryFormatOptions {
 }
 
 export interface RegistryFormatParts {
-  readonly registry: PatientRegistry
+  readonly registry: RetryingRegistry
   readonly type: SchemaType
   /** The text of a schema, the id of one in the registry, or the newest one of the subject. */
   readonly schema: string | number | 'latest'

@@ -1,8 +1,8 @@
-/** Asks a schema registry again while it does not answer, up to a limit. */
+/** Retries requests to a schema registry while it is unavailable, until a timeout. */
 import type { Random } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
 import { SchemaRegistryError } from '../errors.ts'
-import { withRetries } from '../retry.ts'
+import { retryRequest } from '../retry.ts'
 import type { Question, RegistryConnection } from './registry-connection.ts'
 
 export interface RegistryPorts {
@@ -13,7 +13,7 @@ export interface RegistryPorts {
 
 const BACKOFF = { firstMs: 100, maxMs: 5_000 }
 
-export class PatientRegistry {
+export class RetryingRegistry {
   readonly #connection: RegistryConnection
   readonly #ports: RegistryPorts
   readonly #timeoutMs: number
@@ -31,9 +31,12 @@ export class PatientRegistry {
   /** Rejects with SchemaRegistryError, whose message begins with `what`. */
   async ask(question: Question, what = 'Cannot get a schema'): ReturnType<RegistryConnection['ask']> {
     const canRetry = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
-    const bounds = { backoff: BACKOFF, ports: this.#ports, timeoutMs: this.#timeoutMs, canRetry }
+    const requester = { backoff: BACKOFF, ports: this.#ports }
     try {
-      return await withRetries(() => this.#connection.ask(question), bounds)
+      return await retryRequest(requester, () => this.#connection.ask(question), {
+        timeoutMs: this.#timeoutMs,
+        canRetry,
+      })
     } catch (cause) {
       if (!(cause instanceof SchemaRegistryError)) throw cause
       const advice = ADVICE[cause.code]

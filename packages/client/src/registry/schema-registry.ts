@@ -11,7 +11,7 @@ import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
 import { RegistryConnection } from './registry-connection.ts'
 import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts'
-import { PatientRegistry, type RegistryPorts } from './retrying-registry.ts'
+import { type RegistryPorts, RetryingRegistry } from './retrying-registry.ts'
 
 export interface SchemaRegistryOptions {
   /** `http://registry:8081`. Several addresses belong to one registry: the next one is asked when one does not answer. */
@@ -58,7 +58,7 @@ const SYSTEM = { clock: systemClock, timers: systemTimers, random: systemRandom,
 
 /** Makes formats for typed topics. Each one finds its schemas in the registry, and keeps them. */
 export class SchemaRegistry {
-  readonly #registry: PatientRegistry
+  readonly #registry: RetryingRegistry
 
   /** Asks nothing before the first record. Throws TypeError for options that do not exist, and TlsSettingsError. */
   constructor(options: SchemaRegistryOptions) {
@@ -75,7 +75,7 @@ export class SchemaRegistry {
     const token = auth !== undefined && 'token' in auth ? auth.token : null
     const tls = ssl === undefined ? {} : { tls: tlsOf(ssl) }
     const connection = new RegistryConnection({ urls, login, token, ...tls }, ports.request)
-    this.#registry = new PatientRegistry(connection, { ports, timeoutMs })
+    this.#registry = new RetryingRegistry(connection, { ports, timeoutMs })
   }
 
   /** `T` is what programs send and get: nothing compares it with the schema before a record does. */

@@ -7,7 +7,7 @@
  * those that have one. It stands only while none of them serves.
  */
 import type { Logger } from '@ottla/base/logging'
-import { repeat, type Timers } from '@ottla/base/time'
+import { retry, type Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import {
   CONTROLLER_KEY,
@@ -19,7 +19,7 @@ import {
   type MetadataStore,
   type MetadataWatcher,
   NO_CONTROLLER,
-  STORE_AWAY_PAUSE_MS,
+  STORE_RETRY_BACKOFF_MS,
   StoreUnavailable,
 } from '@ottla/metadata'
 
@@ -51,14 +51,15 @@ export class ControllerElection {
   /** Takes part in each election until the broker stops. Rejects when the store has failed for good. */
   async run(): Promise<void> {
     const { stopping, logger, timers } = this.#options
-    const waitMs = (error: unknown): number | null => {
-      if (!(error instanceof StoreUnavailable)) return null
+    const canRetry = (error: unknown): boolean => {
+      if (!(error instanceof StoreUnavailable)) return false
       logger.warn('This broker cannot become the controller, as the metadata store does not answer: trying again', {
         reason: error.message,
       })
-      return STORE_AWAY_PAUSE_MS
+      return true
     }
-    while (!stopping.aborted) await repeat(() => this.#takePart(), { timers, signal: stopping, waitMs })
+    const options = { timers, signal: stopping, canRetry, backoffMs: () => STORE_RETRY_BACKOFF_MS }
+    while (!stopping.aborted) await retry(() => this.#takePart(), options)
   }
 
   /** One term of this broker, or one wait for the end of another broker's term. */

@@ -4,7 +4,7 @@
  * what to change; this file decides when, and commits it.
  */
 import { aborted } from '@ottla/base'
-import { type MetadataImage, type MetadataWatcher, STORE_AWAY_PAUSE_MS } from '@ottla/metadata'
+import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
 import { dueElections } from './leader-election-plans.ts'
 import { type LivenessOptions, needsReconciling, planLiveness } from './liveness-plans.ts'
@@ -111,7 +111,7 @@ export class Reconciler {
   /** Between two tries other operations have their turn. */
   async #reconcileWithRetry(): Promise<void> {
     const { timers, inTurn, stopping } = this.#options
-    while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_AWAY_PAUSE_MS, { signal: stopping })
+    while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_RETRY_BACKOFF_MS, { signal: stopping })
     this.#elections.schedule()
   }
 

@@ -8,7 +8,7 @@ import {
   encodeBroker,
   type Lease,
   type Snapshot,
-  STORE_AWAY_PAUSE_MS,
+  STORE_RETRY_BACKOFF_MS,
   StoreUnavailable,
   sessionKey,
 } from '@ottla/metadata'
@@ -57,9 +57,9 @@ test('a broker keeps running while the store is away, and has a session again on
   await broker.timers.run(AWAY_MS)
   assert.deepEqual([registration!.session.isLive, broker.controller.isActive], [false, false])
   const parts = 3
-  assert.ok(store.asked <= (parts * AWAY_MS) / STORE_AWAY_PAUSE_MS + parts, `${store.asked} questions`)
+  assert.ok(store.asked <= (parts * AWAY_MS) / STORE_RETRY_BACKOFF_MS + parts, `${store.asked} questions`)
   store.isAway = false
-  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  await broker.timers.run(STORE_RETRY_BACKOFF_MS)
   assert.deepEqual([registration!.session.isLive, broker.controller.isActive], [true, true])
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
@@ -79,7 +79,7 @@ test('an expired session sends clients away once other leaders may have been ele
   await broker.timers.run(1000)
   assert.deepEqual(state(), [false, true, 3], 'told again: who follows others finds out later')
   store.isAway = false
-  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  await broker.timers.run(STORE_RETRY_BACKOFF_MS)
   const toldTimes = broker.expiries.count
   assert.deepEqual(state(), [true, false, toldTimes])
   assert.equal(sessions.count, 2, 'what waited for a session goes on')
@@ -99,7 +99,7 @@ test('a controller stays in its term while the store is away, and fences dead br
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
   await broker.registrations[0]![Symbol.asyncDispose]()
   store.isAway = false
-  await broker.timers.run(STORE_AWAY_PAUSE_MS)
+  await broker.timers.run(STORE_RETRY_BACKOFF_MS)
   assert.equal(broker.image().brokers.get(1)?.fenced, true)
   assert.equal(broker.image().controllerEpoch, epoch)
 })

@@ -24,11 +24,11 @@ import {
   type MetadataImage,
   type MetadataStore,
   type MetadataWatcher,
+  retryWhileUnavailable,
   type Snapshot,
+  type StoreRetryOptions,
   sessionKey,
-  type UntilAvailableOptions,
   type Uuid,
-  untilAvailable,
 } from '@ottla/metadata'
 import type { RegisterBroker } from '../commands/controller-client.ts'
 import { planRegisterBroker } from '../controller/broker-plans.ts'
@@ -229,7 +229,10 @@ export class Registration implements AsyncDisposable {
     const held = this.session.lease
     if (held?.isLive() === true) return held
     const { store, sessionMs } = this.#options
-    const lease = await untilAvailable(() => store.lease(sessionMs), { ...this.#options, signal: this.#stop.signal })
+    const lease = await retryWhileUnavailable(() => store.lease(sessionMs), {
+      ...this.#options,
+      signal: this.#stop.signal,
+    })
     this.session.renew(lease)
     return lease
   }
@@ -237,13 +240,13 @@ export class Registration implements AsyncDisposable {
 
 /** Commits, and waits until the image shows the result, also after an unknown outcome. */
 export async function settled(
-  options: Pick<RegistrationOptions, 'store' | 'watcher'> & UntilAvailableOptions,
+  options: Pick<RegistrationOptions, 'store' | 'watcher'> & StoreRetryOptions,
   request: CommitRequest,
 ): Promise<CommitOutcome> {
   const { store, watcher, signal } = options
   const outcome = await store.commit(request)
   const newest = (): Promise<Snapshot> => store.read('brokers/', { signal })
-  const { revision } = outcome.type === 'committed' ? outcome : await untilAvailable(newest, options)
+  const { revision } = outcome.type === 'committed' ? outcome : await retryWhileUnavailable(newest, options)
   await watcher.reached(revision, { signal })
   return outcome
 }

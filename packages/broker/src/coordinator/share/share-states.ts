@@ -10,7 +10,7 @@
  */
 import { deferred, getOrInsert, OffsetSet } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
-import { repeat, type Timers } from '@ottla/base/time'
+import { retry, type Timers } from '@ottla/base/time'
 import { NO_LEADER } from '@ottla/metadata'
 import { type AnyApi, errorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
@@ -128,13 +128,12 @@ export class ShareStates implements Disposable {
     id: SharePartitionId,
     fields: object,
   ): Promise<Fields> {
-    return repeat(() => this.#askOnce(how, id, fields), {
+    return retry(() => this.#askOnce(how, id, fields), {
       timers: this.#options.timers,
       signal: this.#stopped.signal,
-      waitMs: (error, failures) => {
-        const isRepeated = error instanceof ProtocolError && ASKED_AGAIN.has(error.error) && failures < ATTEMPTS_MAX
-        return isRepeated ? Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX) : null
-      },
+      canRetry: (error, failures) =>
+        error instanceof ProtocolError && ASKED_AGAIN.has(error.error) && failures < ATTEMPTS_MAX,
+      backoffMs: (failures) => Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX),
     })
   }
 

@@ -6,7 +6,7 @@ import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-h
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
 import { UnsupportedVersionError } from '../../errors.ts'
-import { isRetriable, withRetries } from '../../retry.ts'
+import { retryRequest } from '../../retry.ts'
 
 /** For finding the coordinator, in ms. */
 const JOIN_TIMEOUT_MS = 60_000
@@ -18,11 +18,8 @@ export async function groupProtocol(
   options: { asked: 'consumer' | 'classic' | 'auto'; signal?: AbortSignal },
 ): Promise<'consumer' | 'classic'> {
   const { asked, ...abort } = options
-  const connection = await withRetries(async () => await coordinator.connection('main', abort), {
-    backoff: client.backoff,
-    ports: client.ports,
+  const connection = await retryRequest(client, async () => await coordinator.connection('main', abort), {
     timeoutMs: JOIN_TIMEOUT_MS,
-    canRetry: isRetriable,
     ...abort,
   })
   if (asked !== 'auto') return asked

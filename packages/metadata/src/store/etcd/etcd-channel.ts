@@ -70,7 +70,7 @@ export class EtcdChannel implements Disposable {
     options: RequestOptions & { readonly accept?: (answer: Response) => void },
   ): Promise<Response> {
     const { signal, accept } = options
-    return this.#untilAnswered(options, async (connection, leftMs) => {
+    return this.#withFailover(options, async (connection, leftMs) => {
       const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
       const call = (token: Token) => connection.call(method, request, { timeoutMs, token, signal })
       const answer = await this.#signIn.send(connection, call)
@@ -124,7 +124,7 @@ export class EtcdChannel implements Disposable {
     request: Request,
     options: RequestOptions,
   ): Promise<Response> {
-    return this.#untilAnswered(options, (connection, leftMs) => {
+    return this.#withFailover(options, (connection, leftMs) => {
       const timeoutMs = Math.min(leftMs, this.#attemptMs(options.timeoutMs))
       return this.#signIn.send(connection, async (token) => {
         const messages = connection.stream(method, request, { token, timeoutMs })
@@ -143,7 +143,7 @@ export class EtcdChannel implements Disposable {
   }
 
   #connected(options: RequestOptions): Promise<{ connection: EtcdConnection; token: Token }> {
-    return this.#untilAnswered(options, async (connection) => ({
+    return this.#withFailover(options, async (connection) => ({
       connection,
       token: await this.#signIn.tokenFor(connection),
     }))
@@ -154,7 +154,7 @@ export class EtcdChannel implements Disposable {
     return Math.min(ATTEMPT_MS_MAX, timeoutMs / Math.min(2, this.#connections.length))
   }
 
-  async #untilAnswered<Answer>(
+  async #withFailover<Answer>(
     { timeoutMs, signal }: RequestOptions,
     attempt: (connection: EtcdConnection, leftMs: number) => Promise<Answer>,
   ): Promise<Answer> {

@@ -1,17 +1,17 @@
 /**
- * Repeats changes whose outcome is unknown: a broker got no answer from the controller and says REQUEST_TIMED_OUT, or the answer of
+ * Retries changes whose outcome is unknown: a broker got no answer from the controller and says REQUEST_TIMED_OUT, or the answer of
  * the broker was lost, and the client could not find out what became of the change. The same change does nothing the second time.
  * But its answer may then be an error, for example that the topic exists. `mayBeDone` tells the caller that the first attempt may be
  * the reason. Errors that pass, such as a missing leader, are then waited for, too: only the outcome tells what was done.
  */
-import { type Client, isLostConnection, isRetriable, withRetries } from '@ottla/client'
+import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
 
 /** In this time a broker restarts, or another one takes over. */
-const REPEAT_MS_MAX = 30_000
+const RETRY_TIMEOUT_MS = 30_000
 const UNKNOWN = 'REQUEST_TIMED_OUT'
 
 /** `change` resolves with anything, or with outcomes: errors, or objects that may have an `error`. */
-export async function untilAnswered<T>(
+export async function retryChange<T>(
   client: Pick<Client, 'backoff' | 'ports'>,
   change: (mayBeDone: boolean) => Promise<T>,
   { signal }: { readonly signal: AbortSignal },
@@ -27,9 +27,8 @@ export async function untilAnswered<T>(
     if (isLost) lost ??= error
     return lost !== null && (isLost || isRetriable(error)) && !signal.aborted
   }
-  const { backoff, ports } = client
   try {
-    return await withRetries(attempt, { backoff, ports, canRetry, signal, timeoutMs: REPEAT_MS_MAX })
+    return await retryRequest(client, attempt, { canRetry, signal, timeoutMs: RETRY_TIMEOUT_MS })
   } catch (error) {
     // Some of the outcomes may be known.
     if (error instanceof UnknownOutcome) return error.result as T

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
-import { pause, repeat } from './repeat.ts'
+import { retry } from './retry.ts'
+import { pause } from './timers.ts'
 
 test('a pause ends after its time, or quietly with the signal', async () => {
   const timers = new FakeTime()
@@ -17,7 +18,7 @@ test('a pause ends after its time, or quietly with the signal', async () => {
   await pause(1000, { timers, signal: stop.signal })
 })
 
-test('an attempt is repeated after the wait that its error asks for, until one succeeds', async () => {
+test('an attempt is retried after its backoff, until one succeeds', async () => {
   const timers = new FakeTime()
   const attemptsAtMs: number[] = []
   const attempt = async (): Promise<string> => {
@@ -26,7 +27,7 @@ test('an attempt is repeated after the wait that its error asks for, until one s
     return 'done'
   }
   const startMs = timers.monotonicMs()
-  const outcome = repeat(attempt, { timers, waitMs: (_, failures) => 10 * failures })
+  const outcome = retry(attempt, { timers, canRetry: () => true, backoffMs: (failures) => 10 * failures })
   await timers.run(60)
   assert.equal(await outcome, 'done')
   assert.deepEqual(
@@ -40,9 +41,20 @@ test('the last error comes back when there is no further attempt, and the reason
   const failing = async (): Promise<never> => {
     throw new Error('no')
   }
-  await assert.rejects(repeat(failing, { timers, waitMs: () => null }), { message: 'no' })
+  await assert.rejects(retry(failing, { timers, canRetry: () => false, backoffMs: () => 0 }), { message: 'no' })
   const stop = new AbortController()
-  const waiting = repeat(failing, { timers, signal: stop.signal, waitMs: () => 1000 })
+  const waiting = retry(failing, { timers, signal: stop.signal, canRetry: () => true, backoffMs: () => 1000 })
   stop.abort(new Error('stopping'))
   await assert.rejects(waiting, { message: 'stopping' })
+})
+
+test('the last attempt may begin at the deadline, but not after it', async () => {
+  const timers = new FakeTime()
+  const startMs = timers.monotonicMs()
+  const failing = async (): Promise<never> => {
+    throw new Error(`at ${timers.monotonicMs() - startMs}`)
+  }
+  const deadline = { clock: timers, atMs: startMs + 20 }
+  const outcome = retry(failing, { timers, deadline, canRetry: () => true, backoffMs: () => 10 })
+  await assert.rejects(timers.until(outcome), { message: 'at 20' })
 })

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { BrokersUnreachableError, ConnectionClosedError } from '@ottla/client/errors'
-import { untilAnswered } from './retried-changes.ts'
+import { retryChange } from './retry-change.ts'
 
 const { signal } = new AbortController()
 const UNKNOWN = Object.assign(new Error('The request timed out'), { error: 'REQUEST_TIMED_OUT' })
@@ -22,7 +22,7 @@ function changing(...answers: readonly unknown[]) {
     if (answer instanceof Error) throw answer
     return answer
   }
-  return { time, asked, done: untilAnswered(client as never, change, { signal }) }
+  return { time, asked, done: retryChange(client as never, change, { signal }) }
 }
 
 test('a change is repeated until its outcome is known, and learns that it may be done already', async () => {

@@ -1,0 +1,33 @@
+/**
+ * Retries a request until the metadata store responds. For background work; a call that a client waits for has a timeout instead.
+ */
+import type { Logger } from '@ottla/base/logging'
+import { retry, type Timers } from '@ottla/base/time'
+import { StoreUnavailable } from './metadata-store.ts'
+
+export interface StoreRetryOptions {
+  readonly timers: Timers
+  readonly logger: Logger
+  /** Ends the attempts: the promise rejects with its reason. */
+  readonly signal: AbortSignal
+}
+
+/** Between two attempts. */
+export const STORE_RETRY_BACKOFF_MS = 250
+
+export async function retryWhileUnavailable<Answer>(
+  request: () => Promise<Answer>,
+  { timers, logger, signal }: StoreRetryOptions,
+): Promise<Answer> {
+  signal.throwIfAborted()
+  const canRetry = (error: unknown, failures: number): boolean => {
+    if (!(error instanceof StoreUnavailable)) return false
+    if (failures === 1)
+      logger.warn(
+        'The metadata store cannot be reached: trying until it answers. See whether it runs, and whether its address is right',
+        { reason: error.message },
+      )
+    return true
+  }
+  return await retry(request, { timers, signal, canRetry, backoffMs: () => STORE_RETRY_BACKOFF_MS })
+}
