@@ -5,9 +5,10 @@ import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, places } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
+import type { HandlerContext } from './group/handler-call.ts'
 
 /** An application that collects records, and writes them in one transaction. */
-async function collecting(onRevoked = (flush: () => Promise<void>) => flush()) {
+async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), onLost = () => {}) {
   const it = await classicFixture()
   const served = serveTransactions(it, 2)
   // A connection learns the broker's APIs when it opens.
@@ -21,8 +22,13 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush()) {
       for (const value of collected.splice(0)) void transaction.send('t', { partition: 2, value })
       await transaction.sendOffsets(consumer)
     })
-  const consumer = await it.join({ autoCommit: false, processingTimeoutMs: 20_000, onRevoked: () => onRevoked(flush) })
-  return { ...it, served, id: served.id, consumer, collected, flush }
+  const consumer = await it.join({
+    autoCommit: false,
+    processingTimeoutMs: 20_000,
+    onRevoked: () => onRevoked(flush),
+    onLost,
+  })
+  return { ...it, served, id: served.id, consumer, producer, collected, flush }
 }
 
 for (const isBusy of [false, true]) {
@@ -116,3 +122,79 @@ for (const cause of ['a rebalance', 'leave'] as const) {
     await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
   })
 }
+
+test('during leave, onRevoked commits no records that onLost has discarded', async () => {
+  const { time, consumer, collected, id } = await collecting(undefined, () => void collected.splice(END))
+  consumer.pause(places(1))
+  const reading = consumer.forEach(async ({ partition, offset }) => {
+    if (partition === 1 && offset === 2) await time.sleep(15_000)
+    collected.push(`${partition}:${offset}`)
+  })
+  await time.run(1000)
+  consumer.resume()
+  await time.run(1000)
+  await settled(time, Promise.all([consumer.leave(), reading]), 20_000)
+  assert.deepEqual([id.committed, Object.fromEntries(id.offsets)], [[], {}])
+})
+
+test("onRevoked does not commit the record that a loop's body works on", async () => {
+  const { time, script, consumer, collected, id } = await collecting()
+  consumer.pause(places(1))
+  const reading = (async () => {
+    for await (const { partition, offset } of consumer.records()) {
+      if (partition === 1 && offset === 2) await time.sleep(10_000)
+      collected.push(`${partition}:${offset}`)
+    }
+  })()
+  await time.run(1000)
+  consumer.resume()
+  await time.run(1000)
+  script.assigned = places(1)
+  script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await time.run(5000)
+  assert.deepEqual([id.committed.length, Object.fromEntries(id.offsets)], [END + 2, { 'g 0': END, 'g 1': 2 }])
+  await time.run(5000)
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+test('after a seek between two attempts, output is not committed without its offset', async () => {
+  const { time, served, consumer, collected, flush, id } = await collecting(async () => {})
+  const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
+  await time.run(1000)
+  served.script.before = (api) => {
+    if (api !== 'TxnOffsetCommit') return null
+    served.script.before = () => null
+    void consumer.seek(END, places(0))
+    return 'ILLEGAL_GENERATION'
+  }
+  await assert.rejects(settled(time, flush(), 10_000), /position in "t-0" was reset/)
+  assert.deepEqual(id.committed, [])
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+test('a seek past uncommitted records does not hide that their partition was revoked', async () => {
+  const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
+  const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
+  await time.run(1000)
+  await settled(time, consumer.seek(END, places(0)), 100)
+  script.assigned = places(1)
+  script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await time.run(5000)
+  await assert.rejects(settled(time, flush(), 1000), /lost "t-0"/)
+  assert.deepEqual(id.committed, [])
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+test('the context of a handler that has returned commits no records that came after a seek', async () => {
+  const { time, consumer, producer, id } = await collecting(async () => {})
+  consumer.pause(places(1))
+  const contexts: HandlerContext[] = []
+  const reading = consumer.forEach((_, context) => void contexts.push(context))
+  await time.run(1000)
+  await settled(time, consumer.seek(3, places(0)), 100)
+  await time.run(2000)
+  const committing = producer.transaction((transaction) => transaction.sendOffsets(contexts[0]!))
+  await assert.rejects(settled(time, committing, 1000), /position in "t-0" was reset/)
+  assert.equal(id.offsets.size, 0)
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})

@@ -12,7 +12,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: `${GROUP}/transaction-offsets.ts`,
-        from: 'return [call.offset]',
+        from: 'return [this.#offsetOf(call, sending)]',
         to: 'return this.#options.partitions.all.map((one) => (one === owned ? call.offset : one.uncommitted()))',
       },
     ],

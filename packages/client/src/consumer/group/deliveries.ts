@@ -82,10 +82,14 @@ export class Deliveries {
     return this.areRead ? this.#current : [this.#elsewhere]
   }
 
+  /** Partitions that a handler or a loop works on. */
+  get inProgress(): OwnedPartition[] {
+    return Array.from(this.#current, ({ owned }) => owned)
+  }
+
   /** Partitions with records that the application may still commit. */
   get partitions(): OwnedPartition[] {
-    const current = Array.from(this.#current, ({ owned }) => owned)
-    return this.#left === null ? current : [...current, this.#left]
+    return this.#left === null ? this.inProgress : [...this.inProgress, this.#left]
   }
 
   beginReading(reader: Reader): void {

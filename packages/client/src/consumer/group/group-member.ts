@@ -339,7 +339,7 @@ export class GroupMember implements CallHost {
     const [lost, revoked] = [going.filter(isLost), going.filter((owned) => !isLost(owned))]
     this.#tell('lost', lost)
     this.#tell('revoked', revoked)
-    await this.#callbacks.call(this.#options.onLost, () => lost.filter((owned) => owned.revoke()))
+    await this.#callbacks.call(this.#options.onLost, () => lost.filter((owned) => owned.revoke('lost')))
     await this.#callbacks.call(this.#options.onRevoked, () => revoked.filter((owned) => owned.revoke()))
     this.#ending.abort(error)
     for (const owned of going) owned.lose()

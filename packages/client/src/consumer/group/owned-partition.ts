@@ -30,7 +30,7 @@ export class OwnedPartition implements GroupPartition {
   #delivery: Holder | null = null
   readonly #released = new Notifier()
   #backoff: AbortController | null = null
-  #isRevoked = false
+  #notified: 'revoked' | 'lost' | null = null
 
   constructor({ topic, partition }: GroupPartition, fetcher: Fetcher) {
     this.topic = topic
@@ -118,15 +118,15 @@ export class OwnedPartition implements GroupPartition {
     this.release()
   }
 
-  /** Whether `onRevoked` or `onLost` was called for the partition. */
-  get isRevoked(): boolean {
-    return this.#isRevoked
+  /** Which of `onRevoked` and `onLost` was called for the partition. */
+  get notified(): 'revoked' | 'lost' | null {
+    return this.#notified
   }
 
   /** Returns false if the application was already notified that the partition is revoked or lost. */
-  revoke(): boolean {
-    if (this.#isRevoked || this.progress.isLost) return false
-    this.#isRevoked = true
+  revoke(as: 'revoked' | 'lost' = 'revoked'): boolean {
+    if (this.#notified !== null || this.progress.isLost) return false
+    this.#notified = as
     return true
   }
 

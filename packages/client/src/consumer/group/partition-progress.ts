@@ -99,8 +99,10 @@ export class PartitionProgress {
   seek(offset: number | null): void {
     if (this.#lease !== null) this.#lease.state = 'void'
     this.#generation++
+    // Uncommitted records below the new offset are not delivered again, and the next commit covers them.
+    const passesRecords = offset !== null && this.hasUncommittedRecords && offset > (this.#cleanOffset ?? offset)
+    if (!passesRecords) this.#cleanOffset = offset
     this.#doneOffset = offset
-    this.#cleanOffset = offset
     this.#leaderEpoch = -1
     this.#handed = null
     this.#hasRest = false

@@ -1,7 +1,8 @@
 /**
  * Owns the offsets that a transaction commits for a member. Invariant: an offset has one writer at a time. So the transaction of a handler
  * call has the offset of its own partition only, and only a member that works on one partition at a time sends those of all. The offsets are
- * rejected if another member has got their partition.
+ * rejected if another member has got their partition. They cover exactly the records that were processed at the call: if that is unknown or
+ * no longer possible, the call rejects.
  */
 import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -47,7 +48,7 @@ export class TransactionOffsets {
     this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
-      return [call.offset]
+      return [this.#offsetOf(call, sending)]
     })
   }
 
@@ -58,11 +59,13 @@ export class TransactionOffsets {
     if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
-    if (sending.given === undefined && !isInCallback()) this.#checkNoneIsRevoked()
+    if (sending.given === undefined) this.#checkNoneIsDiscarded()
+    // A rebalance callback runs beside a loop's body as it does beside a handler.
+    const inProgress = isInCallback() ? deliveries.inProgress : []
     // Handlers may continue between two attempts. The transaction lacks the output of their records.
     const atCall = partitions.all.map((owned) => ({
       owned,
-      offset: owned.uncommitted({ withHanded: true }),
+      offset: owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
       generation: owned.progress.generation,
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
@@ -75,10 +78,19 @@ export class TransactionOffsets {
       if (gone !== null) throw this.#lost(gone)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
-        if (owned === call?.delivery.owned) return call.offset
-        return owned.progress.generation === generation && (hasAllTopics || hasRecords) ? offset : null
+        if (owned === call?.delivery.owned) return this.#offsetOf(call, sending)
+        if (owned.progress.generation === generation) return hasAllTopics || hasRecords ? offset : null
+        if (hasRecords && sending.given === undefined) throw this.#moved(owned)
+        return null
       })
     })
+  }
+
+  /** After a seek, a call commits the new position. Once the call has ended, later records may have moved that. */
+  #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
+    const { owned, generation } = call.delivery
+    if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
+    return call.offset
   }
 
   #checkUsage({ isKeyed, given }: SendOffsets & { isKeyed: boolean }): void {
@@ -103,10 +115,16 @@ export class TransactionOffsets {
     )
   }
 
-  /** The member keeps a partition until its callback has ended, and the callback may have discarded the output of its records. */
-  #checkNoneIsRevoked(): void {
-    const revoked = this.#options.partitions.all.find((one) => one.isRevoked && one.progress.hasUncommittedRecords)
-    if (revoked !== undefined) throw this.#lost(revoked)
+  /**
+   * The member keeps a partition until its callback has ended, and the callback may have discarded the output of its records. Only
+   * `onRevoked` knows that it has not.
+   */
+  #checkNoneIsDiscarded(): void {
+    const { partitions, isInCallback } = this.#options
+    for (const owned of partitions.all) {
+      const mayBeDiscarded = owned.notified === 'lost' || (owned.notified === 'revoked' && !isInCallback())
+      if (mayBeDiscarded && owned.progress.hasUncommittedRecords) throw this.#lost(owned)
+    }
   }
 
   /**
@@ -140,6 +158,15 @@ export class TransactionOffsets {
         await ports.timers.sleep(backoffMs(failures, { backoff, random: ports.random }), { signal })
       }
     }
+  }
+
+  #moved({ topic, partition }: GroupPartition): ProtocolError {
+    const what = `commit offsets of group "${this.#options.group}"`
+    return groupError(
+      what,
+      'ILLEGAL_GENERATION',
+      `the position in "${topic}-${partition}" was reset before they were sent`,
+    )
   }
 
   #lost(place: GroupPartition | null): ProtocolError {
