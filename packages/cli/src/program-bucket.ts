@@ -6,7 +6,7 @@ const REPLICAS_MAX = 32_767
 
 const STORE_HELP = `
 STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials come from where
-AWS's tools look for them. See "Disaster recovery" in docs/operate/storage.md.`
+AWS's tools look for them. See docs/operate/disaster-recovery.md.`
 
 const VERIFY_HELP = `
 Reports missing and corrupt objects, gaps, and manifests that are lost or outdated, with their offsets and the remedy. Fails if

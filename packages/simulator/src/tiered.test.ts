@@ -102,7 +102,7 @@ test('uploaded records that an unclean leader has replaced during an outage of t
   assert.deepEqual(await w.read(), expected)
   const error = cluster.logger(2).lines.find(({ message }) => message.includes('They are quarantined'))!
   assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
-  // The procedure of docs/operate/storage.md.
+  // The procedure of docs/operate/disaster-recovery.md.
   await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))
   await time.run(3000)
   const bucket = new Bucket(cluster)

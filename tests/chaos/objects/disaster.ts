@@ -1,5 +1,5 @@
 /**
- * The disaster recovery of docs/operate/storage.md, with real processes: a cluster gets tiered and diskless records with transactions, and loses all
+ * The procedure of docs/operate/disaster-recovery.md, with real processes: a cluster gets tiered and diskless records with transactions, and loses all
  * its disks and metadata. A new cluster attaches the topics with the `ottla` command.
  */
 import assert from 'node:assert/strict'

@@ -21,7 +21,7 @@ import type { TopicLoad } from './topic-load.ts'
 const COPY_AGE_MS_MAX = 3000
 const COPY_PAUSE_MS_MAX = 1000
 const COPY_POLL_MS = 250
-/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/operate/storage.md). The copy ends before that. */
+/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/operate/tiered-storage.md). The copy ends before that. */
 const COPY_MARGIN_MS = 3 * COPY_POLL_MS
 const COPY_REQUEST = { timeoutMs: 2000 }
 

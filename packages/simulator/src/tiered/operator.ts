@@ -121,7 +121,7 @@ export class Operator {
     for (const topic of this.topics) topic.stop()
   }
 
-  /** Sets the final settings, and deletes the records whose objects were lost, as docs/operate/storage.md advises. Retries without a limit. */
+  /** Sets the final settings, and deletes the records whose objects were lost, as docs/operate/tiered-storage.md advises. Retries without a limit. */
   async finish(): Promise<void> {
     await this.#retry(() => this.#configure('', { 'log.cleanup.policy': null }))
     for (const topic of this.topics) {

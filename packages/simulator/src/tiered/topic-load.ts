@@ -92,7 +92,7 @@ export class TopicLoad {
 
   /**
    * Asks for a leader epoch above `forgottenEpoch`, and returns whether the partition has one. This has the same effect on the clients as the
-   * restart that docs/operate/storage.md asks for after a restore.
+   * restart that docs/operate/disaster-recovery.md asks for after a restore.
    */
   passForgottenEpoch(): boolean {
     const { leader, leaderEpoch } = this.state
