@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { MemoryStore, StoreView } from '@ottla/metadata/memory'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import { batchOf, connect, produce } from '../support/cluster.ts'
 import { needs } from '../support/debian.ts'
 import { run } from '../support/processes.ts'
+import { batchOf, connect, produce } from '../support/requests.ts'
 
 const { skip } = await needs('kcat')
 const SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'

@@ -11,8 +11,8 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import { BatchBuilder } from '@ottla/protocol/records'
 import { kafkaJars, kafkaObstacle } from '../support/apache-kafka.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { batchOf, connect, createTopic, produce } from '../support/cluster.ts'
 import { succeed } from '../support/processes.ts'
+import { batchOf, connect, createTopic, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const MEMBERS = new URL('../support/clients/ShareMembers.java', import.meta.url).pathname

@@ -1,6 +1,6 @@
 /** Batches that a broker must refuse. Each has one fault. */
 import { BATCH_OVERHEAD, sealCrc } from '@ottla/protocol/records'
-import { batchOf } from '../support/cluster.ts'
+import { batchOf } from '../support/requests.ts'
 
 const LENGTH_AT = 8
 const MAGIC_AT = 16

@@ -5,25 +5,25 @@
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/cluster.ts'
 import { RawConnection } from '../support/raw-connection.ts'
 import { int32 } from '../support/raw-frames.ts'
+import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 /** No other client sends this frame size. Its log line marks the end of the lines before it. */
 const MARKER_SIZE = -77
 
-export class BesiegedBroker implements AsyncDisposable {
+export class BadInputFixture implements AsyncDisposable {
   readonly topic = 'steady'
   readonly broker: BrokerProcess
   readonly bystander: BrokerConnection
   readonly #directory: TempDirectory
   #linesSeen = 0
 
-  static async start(): Promise<BesiegedBroker> {
+  static async start(): Promise<BadInputFixture> {
     const directory = new TempDirectory('hostile')
     const broker = await BrokerProcess.start({ dataDir: directory.of('data'), args: ['--no-console'] })
-    return new BesiegedBroker(broker, await connect(broker), directory)
+    return new BadInputFixture(broker, await connect(broker), directory)
   }
 
   private constructor(broker: BrokerProcess, bystander: BrokerConnection, directory: TempDirectory) {

@@ -10,7 +10,7 @@ import { alterGroupOffsets, listGroupOffsets } from '@ottla/client/admin'
 import { BatchBuilder, batchesIn, readRecords } from '@ottla/protocol/records'
 import { allBatches } from '../support/all-batches.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { connect, createTopic, produce } from '../support/cluster.ts'
+import { connect, createTopic, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const SEGMENT_BYTES = 1_048_576

@@ -7,13 +7,11 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Broker } from '@ottla/broker'
 import { type Admin, Kafka } from '@ottla/client/kafka'
 import { BUILT_OTTLA, NODE26, REPOSITORY, run, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
-
-const POLL_MS = 50
+import { waitUntil } from '../support/wait-until.ts'
 
 const user = new TempDirectory('programs')
 let broker: Broker
@@ -74,10 +72,11 @@ class Service {
 
   /** Resolves when the condition holds. Rejects if the program ends before. */
   async until(holds: () => boolean | Promise<boolean>): Promise<void> {
-    while (!(await holds())) {
+    await waitUntil('the program', async () => {
+      if (await holds()) return true
       if (this.#process.exitCode !== null) throw new Error(`The program has ended with ${this.#process.exitCode}`)
-      await sleep(POLL_MS)
-    }
+      return false
+    })
   }
 
   async stop(): Promise<void> {

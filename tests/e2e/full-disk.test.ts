@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { BrokerConnection } from '@ottla/client/connection'
 import type { ErrorName } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/cluster.ts'
 import { recordsOf } from '../support/partition-contents.ts'
+import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/requests.ts'
 import { SmallDisk } from '../support/small-disk.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 const MEBIBYTE = 1_048_576
 const DISK_BYTES = 48 * MEBIBYTE
@@ -19,9 +19,6 @@ const ENLARGED_BYTES = 128 * MEBIBYTE
 const TOPIC = 'filling'
 /** More batches than the disk can hold. If the broker never reports a full disk, the test fails. */
 const BATCHES_MAX = 100
-/** The broker opens a failed log again at least every thirty seconds. */
-const TRY_EVERY_MS = 250
-const TRIES_MAX = 240
 const PADDING = 'x'.repeat(900_000)
 
 const disk = await SmallDisk.mount(DISK_BYTES)
@@ -77,13 +74,13 @@ async function fill(broker: BrokerProcess, client: BrokerConnection): Promise<Ma
 
 /** Produces until the broker has noticed that there is room. Returns the offset of the record. */
 async function produceInTheEnd(client: BrokerConnection): Promise<number> {
-  for (let tries = 0; tries < TRIES_MAX; tries++) {
+  const produced = async () => {
     const { error, baseOffset } = await produce(client, { topic: TOPIC }, batchOf(['room again ']))
-    if (error === 'NONE') return baseOffset
+    if (error === 'NONE') return { found: baseOffset }
     assert.equal(error, 'KAFKA_STORAGE_ERROR')
-    await delay(TRY_EVERY_MS)
+    return false
   }
-  assert.fail('The broker uses the room in the end')
+  return await waitUntil('the broker to use the free space', produced)
 }
 
 function assertStored(

@@ -4,10 +4,10 @@ import { test } from 'node:test'
 import { listOffsets, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { waitUntil } from '../compat/groups/wait-until.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { SmallDisk } from '../support/small-disk.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 const MEBIBYTE = 1_048_576
 const SETTINGS = {

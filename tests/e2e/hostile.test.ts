@@ -19,24 +19,24 @@ import {
   readRecords,
 } from '@ottla/protocol/records'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
-import { batchOf, connect, createTopic, endOffset, fetchOnce, produce } from '../support/cluster.ts'
 import { RawConnection } from '../support/raw-connection.ts'
 import { framed, HEADER, halved, headerBytes, int32 } from '../support/raw-frames.ts'
+import { batchOf, connect, createTopic, endOffset, fetchOnce, produce } from '../support/requests.ts'
 import * as bad from './bad-batches.ts'
-import { BesiegedBroker } from './bad-input-fixture.ts'
+import { BadInputFixture } from './bad-input-fixture.ts'
 
 /** Kafka's default of socket.request.max.bytes. */
 const FRAME_BYTES_MAX = 104_857_600
 
-let besieged: BesiegedBroker
+let fixture: BadInputFixture
 
 before(async () => {
-  besieged = await BesiegedBroker.start()
-  await besieged.createTopic()
+  fixture = await BadInputFixture.start()
+  await fixture.createTopic()
 })
 
 after(async () => {
-  await besieged[Symbol.asyncDispose]()
+  await fixture[Symbol.asyncDispose]()
 })
 
 const CLOSING: Readonly<Record<string, Buffer>> = {
@@ -59,9 +59,9 @@ const CLOSING: Readonly<Record<string, Buffer>> = {
 
 for (const [kind, bytes] of Object.entries(CLOSING)) {
   test(`${kind} closes the connection, with one line in the log`, async () => {
-    await besieged.closesOn(bytes)
-    await besieged.servesBystander()
-    await besieged.saidOneLine()
+    await fixture.closesOn(bytes)
+    await fixture.servesBystander()
+    await fixture.saidOneLine()
   })
 }
 
@@ -87,51 +87,51 @@ const REFUSED: Readonly<Record<string, readonly [ErrorName, () => Promise<ErrorN
 
 for (const [kind, [error, provoke]] of Object.entries(REFUSED)) {
   test(`${kind} is answered ${error}, with one line in the log`, async () => {
-    const { bystander, topic } = besieged
+    const { bystander, topic } = fixture
     const endBefore = await endOffset(bystander, topic)
     assert.equal(await provoke(), error)
     assert.equal(await endOffset(bystander, topic), endBefore, 'Nothing was written')
-    await besieged.servesBystander()
-    await besieged.saidOneLine()
+    await fixture.servesBystander()
+    await fixture.saidOneLine()
   })
 }
 
 test('a bad batch sent with acks=0 closes the connection, with one line in the log', async () => {
-  await using client = await connect(besieged.broker)
-  void produce(client, { topic: besieged.topic, acks: 0 }, bad.wrongCrc()).catch(() => {})
+  await using client = await connect(fixture.broker)
+  void produce(client, { topic: fixture.topic, acks: 0 }, bad.wrongCrc()).catch(() => {})
   await client.closed
-  await besieged.servesBystander()
-  await besieged.saidOneLine()
+  await fixture.servesBystander()
+  await fixture.saidOneLine()
 })
 
 test('a client that goes away in the middle of a frame is forgotten', async () => {
-  const client = await RawConnection.open(besieged.broker)
+  const client = await RawConnection.open(fixture.broker)
   client.write(Buffer.concat([int32(1_000_000), Buffer.alloc(500_000)]))
   client.end()
   await client.closed
-  await besieged.servesBystander()
-  assert.deepEqual(await besieged.newLogLines(), [])
+  await fixture.servesBystander()
+  assert.deepEqual(await fixture.newLogLines(), [])
 })
 
 test('no API answers in a version that it does not advertise', async (context) => {
-  const { apiKeys } = await besieged.bystander.request(ApiVersions, {}, { versionMax: 2 })
+  const { apiKeys } = await fixture.bystander.request(ApiVersions, {}, { versionMax: 2 })
   const lastVersions = new Map(apiKeys.map(({ apiKey, maxVersion }) => [apiKey, maxVersion]))
   let count = 0
   for (const [key, { name, versions }] of everyApi) {
     for (const version of refusedVersions(versions, lastVersions.get(key))) {
       if (key === ApiVersions.key) continue
-      await besieged.closesOn(framed(headerBytes({ key, version })))
-      const lines = await besieged.newLogLines()
+      await fixture.closesOn(framed(headerBytes({ key, version })))
+      const lines = await fixture.newLogLines()
       assert.equal(lines.length, 1, `${name} version ${version} says one line:\n${lines.join('\n')}`)
       count++
     }
   }
-  await besieged.servesBystander()
+  await fixture.servesBystander()
   context.diagnostic(`${count} requests of ${everyApi.size} APIs, ${lastVersions.size} of them served`)
 })
 
 test('ApiVersions of an unknown version is answered in version 0 with what there is', async () => {
-  const frame = await besieged.answerTo(framed(headerBytes({ key: ApiVersions.key, version: 99 })))
+  const frame = await fixture.answerTo(framed(headerBytes({ key: ApiVersions.key, version: 99 })))
   assert(frame !== null)
   const { errorCode, apiKeys } = decodeResponse(ApiVersions, 0, frame)
   assert.equal(errorName(errorCode), 'UNSUPPORTED_VERSION')
@@ -145,9 +145,9 @@ test('small batches that unpack to much are inspected in a thread, and stored or
     builder.append({ timestampMs: systemClock.wallMs(), key: null, value: Buffer.alloc(bytes) })
     return Buffer.from(builder.build())
   }
-  await using client = await connect(besieged.broker)
+  await using client = await connect(fixture.broker)
   await createTopic(client, { name: 'recompressed', configs: { 'compression.type': 'zstd' } })
-  await besieged.newLogLines()
+  await fixture.newLogLines()
   for (const codec of CODECS.slice(1)) assert.equal(await produced(zeros(codec, 5_000_000), 'recompressed'), 'NONE')
   assert.equal(await produced(zeros('zstd', 70_000_000), 'recompressed'), 'MESSAGE_TOO_LARGE')
   const { batches } = await fetchOnce(client, { topic: 'recompressed', offset: 0 })
@@ -157,7 +157,7 @@ test('small batches that unpack to much are inspected in a thread, and stored or
   )
   // A warning would tell that the thread has failed.
   assert.deepEqual(
-    (await besieged.newLogLines()).filter((line) => line.includes('thread')),
+    (await fixture.newLogLines()).filter((line) => line.includes('thread')),
     [],
   )
 })
@@ -171,19 +171,19 @@ function refusedVersions([first, last]: readonly [number, number], advertisedLas
   return [first - 1, advertisedLast + 1].filter((version) => version >= 0)
 }
 
-async function produced(records: Buffer, topic = besieged.topic): Promise<ErrorName> {
-  await using client = await connect(besieged.broker)
+async function produced(records: Buffer, topic = fixture.topic): Promise<ErrorName> {
+  await using client = await connect(fixture.broker)
   return (await produce(client, { topic }, records)).error
 }
 
 async function described(name: string): Promise<ErrorName> {
-  await using client = await connect(besieged.broker)
+  await using client = await connect(fixture.broker)
   const { topics } = await client.request(Metadata, { topics: [{ name }], allowAutoTopicCreation: false })
   return errorName(topics[0]!.errorCode)
 }
 
 async function created(name: string): Promise<ErrorName> {
-  await using client = await connect(besieged.broker)
+  await using client = await connect(fixture.broker)
   const { topics } = await client.request(CreateTopics, newTopic(name))
   return errorName(topics[0]!.errorCode)
 }

@@ -5,9 +5,9 @@ import { createServer } from 'node:net'
 import { after, test } from 'node:test'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { BrokerProcess, type BrokerProcessOptions, NotReadyError } from '../support/broker-process.ts'
-import { batchOf, connect, createTopic, endOffset, fetchOnce, produce } from '../support/cluster.ts'
 import { recordsOf } from '../support/partition-contents.ts'
 import { OTTLA, REPOSITORY } from '../support/processes.ts'
+import { batchOf, connect, createTopic, endOffset, fetchOnce, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const CANNOT_START = 1

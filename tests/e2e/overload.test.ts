@@ -9,10 +9,10 @@ import { decodeResponse, encodeRequest, errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
-import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/cluster.ts'
 import { peakResidentBytes } from '../support/processes.ts'
 import { RawConnection } from '../support/raw-connection.ts'
 import { HEADER } from '../support/raw-frames.ts'
+import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const MEBIBYTE = 1_048_576

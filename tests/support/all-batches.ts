@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { batchLastOffset } from '@ottla/protocol/records'
-import { fetchOnce } from './cluster.ts'
+import { fetchOnce } from './requests.ts'
 
 /** The batches of each partition, joined, from offset 0 to the high watermark. */
 export async function allBatches(connection: BrokerConnection, topic: string, partitions: number): Promise<Buffer[]> {

@@ -12,9 +12,9 @@ import type { Readable } from 'node:stream'
 import { deferred } from '@ottla/base'
 import { decodeResponse, encodeRequest } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import type { BrokerAddress } from './cluster.ts'
 import { run, succeed } from './processes.ts'
 import { RawConnection } from './raw-connection.ts'
+import type { BrokerAddress } from './requests.ts'
 
 export const KAFKA_VERSION = '4.4.0'
 

@@ -7,9 +7,9 @@ import { randomInt } from 'node:crypto'
 import { cpSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { deferred } from '@ottla/base'
-import { waitUntil } from '../compat/groups/wait-until.ts'
 import type { CertifiedKey } from './certificates.ts'
 import { TempDirectory } from './temp-directory.ts'
+import { waitUntil } from './wait-until.ts'
 
 const HEARTBEAT_MS = 20
 const ELECTION_MS = 200

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { batchBaseOffset, batchLastOffset, checkCrc, readRecords } from '@ottla/protocol/records'
-import { fetchOnce } from './cluster.ts'
+import { fetchOnce } from './requests.ts'
 
 export interface StoredRecord {
   readonly offset: number

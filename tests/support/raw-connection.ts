@@ -5,7 +5,7 @@
 import { connect, type Socket } from 'node:net'
 import { type Deferred, deferred } from '@ottla/base'
 import { FrameReader } from '@ottla/client/testing/internals.ts'
-import type { BrokerAddress } from './cluster.ts'
+import type { BrokerAddress } from './requests.ts'
 
 const FRAME_BYTES_MAX = 256 * 1024 * 1024
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import type { BrokerConnection } from '@ottla/client/connection'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import { Lane, recordText } from './lanes.ts'
 
 let broker: Broker

@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
-import { endOffset } from '../../support/cluster.ts'
 import { recordsOf } from '../../support/partition-contents.ts'
+import { endOffset } from '../../support/requests.ts'
 
 export class Lane {
   readonly topic: string

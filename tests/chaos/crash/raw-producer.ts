@@ -7,7 +7,7 @@ import { systemClock } from '@ottla/base/time'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
-import { type BrokerAddress, connect, type Produced, produce } from '../../support/cluster.ts'
+import { type BrokerAddress, connect, type Produced, produce } from '../../support/requests.ts'
 import { type Lane, recordText } from './lanes.ts'
 import type { CrashProducer } from './producer.ts'
 

@@ -7,8 +7,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { systemClock } from '@ottla/base/time'
 import type { BrokerConnection } from '@ottla/client/connection'
 import type { ErrorName } from '@ottla/protocol'
-import { type BrokerAddress, batchOf, connect, produce } from '../../support/cluster.ts'
 import { recordsOf } from '../../support/partition-contents.ts'
+import { type BrokerAddress, batchOf, connect, produce } from '../../support/requests.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 /** The pause between a reply and the next batch. */
 const PAUSE_MS = 50
@@ -64,11 +65,8 @@ export class SteadyLoad implements AsyncDisposable {
   /** Resolves with the time until the first acknowledgement of the present phase. */
   async untilAcknowledged(msMax: number): Promise<number> {
     const startMs = systemClock.monotonicMs()
-    while (this.#phase.acknowledged === 0) {
-      const ms = systemClock.monotonicMs() - startMs
-      assert(ms < msMax, `"${this.target.topic}-${this.target.partition}" takes records again in ${msMax} ms`)
-      await delay(PAUSE_MS)
-    }
+    const what = `an acknowledgement from "${this.target.topic}-${this.target.partition}"`
+    await waitUntil(what, () => this.#phase.acknowledged > 0, { timeoutMs: msMax, intervalMs: PAUSE_MS })
     return systemClock.monotonicMs() - startMs
   }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BrokerProcess } from '../../support/broker-process.ts'
-import { connect } from '../../support/cluster.ts'
+import { connect } from '../../support/requests.ts'
 import type { Step } from '../../support/transcript.ts'
 import type { SteadyLoad } from './steady-load.ts'
 

@@ -14,10 +14,8 @@ import {
   STATUS,
   WATCH,
 } from '@ottla/metadata/testing/internals.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
-import { Operator } from './accounts.ts'
 import {
   committed,
   committedInTheEnd,
@@ -27,7 +25,9 @@ import {
   type StoreOptions,
   storeOptions,
   valuesUntil,
-} from './store-of.ts'
+} from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+import { Operator } from './accounts.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 60_000 }

@@ -1,7 +1,7 @@
 /** An operator who manages the accounts of a real etcd, as `etcdctl user`, `role` and `auth` do. */
 import { type Account, type EtcdChannel, GrpcSchema } from '@ottla/metadata/testing/internals.ts'
 import type { EtcdMember } from '../../support/etcd-process.ts'
-import { openChannel } from './store-of.ts'
+import { openChannel } from '../../support/etcd-store.ts'
 
 const TIMEOUT = { timeoutMs: 5_000 }
 const READ_AND_WRITE = 2

@@ -5,10 +5,10 @@ import { test } from 'node:test'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { BrokerProcess, NotReadyError } from '../../support/broker-process.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
 import { recordsOf } from '../../support/partition-contents.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 
 const options = await needs('etcd-server')

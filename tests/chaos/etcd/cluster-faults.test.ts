@@ -5,15 +5,15 @@ import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
 import { ask, createTopics, describeTopics } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
-import { NO_CONTROLLER } from '@ottla/metadata'
+import { imageOf, NO_CONTROLLER } from '@ottla/metadata'
 import { ALARM, COMPACT, GrpcSchema, RANGE } from '@ottla/metadata/testing/internals.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerCluster, stateOf, untilIsr } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember, startEtcd } from '../../support/etcd-process.ts'
-import { BrokerCluster, controllerOf, stateOf, untilIsr } from './broker-cluster.ts'
+import { openChannel, openStore, put } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { Load } from './load.ts'
-import { openChannel, openStore, put } from './store-of.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 120_000 }
@@ -167,7 +167,8 @@ test('a broker that is further behind than etcd’s history reads all metadata a
   await underLoad(t, { store: (id) => place(id === ALL[2] ? proxy : etcd) }, async ({ cluster, client }) => {
     proxy.cut()
     const controller = await waitUntil('a controller that is not cut off', async () => {
-      const id = await controllerOf(etcd.address, '/three')
+      await using store = await openStore({ addresses: [etcd.address], prefix: '/three' })
+      const id = imageOf(await store.read('')).controllerId
       return id !== ALL[2] && id !== NO_CONTROLLER ? { found: id } : { missing: `it is ${id}` }
     })
     for (const name of ['one', 'two', 'three']) await createAt(client, controller, name)

@@ -4,9 +4,8 @@ import { type TestContext, test } from 'node:test'
 import { type Client, openClient } from '@ottla/client'
 import { createAcls, createTopics, listAcls } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { BrokerCluster, stateOf, untilIsr } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
-import { BrokerCluster, controllerOf, stateOf, untilIsr } from './broker-cluster.ts'
 import { Load } from './load.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 120_000 }
@@ -41,11 +40,10 @@ test(
   'what three brokers acknowledged survives the end of one leader after the other, by kill -9 and by SIGTERM, and producing goes on',
   options,
   async (t) => {
-    await using etcd = await EtcdMember.start()
-    await using cluster = await BrokerCluster.start({ store: () => `etcd://${etcd.address}/three`, brokers: 3 })
+    await using cluster = await BrokerCluster.start({ brokers: 3 })
     try {
       await using client = await openClient({ bootstrap: cluster.bootstrap })
-      const controller = await controllerOf(etcd.address, '/three')
+      const controller = (await cluster.image()).controllerId
       const replicas = [controller, ...ALL.filter((id) => id !== controller)]
       const configs = { 'min.insync.replicas': '2' }
       const [created] = await createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }])
@@ -70,9 +68,7 @@ test(
       'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'allow.everyone.if.no.acl.found=true',
     ]
-    await using etcd = await EtcdMember.start()
-    const store = () => `etcd://${etcd.address}/guarded`
-    await using cluster = await BrokerCluster.start({ store, brokers: 3, settings })
+    await using cluster = await BrokerCluster.start({ brokers: 3, settings })
     try {
       await using client = await openClient({ bootstrap: cluster.bootstrap })
       const [created] = await createTopics(client, [

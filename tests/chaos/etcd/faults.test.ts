@@ -8,7 +8,8 @@ import { StoreUnavailable, type WatchEvent } from '@ottla/metadata'
 import { ALARM, ALARM_CORRUPT, COMPACT, RANGE } from '@ottla/metadata/testing/internals.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember, startEtcd } from '../../support/etcd-process.ts'
-import { committed, committedInTheEnd, openChannel, openStore, put, valuesUntil } from './store-of.ts'
+import { committed, committedInTheEnd, openChannel, openStore, put, valuesUntil } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 60_000 }
@@ -190,12 +191,8 @@ test('a lease that cannot be renewed is lost before etcd deletes its keys', opti
   await using other = await openStore({ addresses: [etcd.address] })
   const lease = await store.lease(2_000)
   await store.commit({ ...put('controller', 'one'), lease })
-  const vanished = (async () => {
-    for (;;) {
-      if ((await other.read('controller')).entries.length === 0) return lease.lost.aborted
-      await systemTimers.sleep(20)
-    }
-  })()
+  const hasVanished = async () => (await other.read('controller')).entries.length === 0 && { found: lease.lost.aborted }
+  const vanished = waitUntil('the key to vanish', hasVanished, { intervalMs: 20 })
   proxy.stall()
   assert.equal(await vanished, true)
   proxy.heal()

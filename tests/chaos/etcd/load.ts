@@ -4,7 +4,7 @@
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 /** After `more`, so many records follow without a pause. A fault that is injected then meets a record in flight. */
 const BURST_RECORDS = 30

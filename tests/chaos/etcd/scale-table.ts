@@ -1,7 +1,7 @@
 /** Measures phases: their time, the work of etcd by its own metrics, and the CPU time of etcd and the brokers. */
 import { systemClock } from '@ottla/base/time'
 import { cpuSecondsOf } from '../../support/processes.ts'
-import type { ScaleCluster } from './scale-cluster.ts'
+import type { ScaleFixture } from './scale-fixture.ts'
 
 const MILLION = 1e6
 
@@ -16,10 +16,10 @@ interface Reading {
 }
 
 export class PhaseTable {
-  readonly #cluster: ScaleCluster
+  readonly #cluster: ScaleFixture
   readonly #rows: string[][] = []
 
-  constructor(cluster: ScaleCluster) {
+  constructor(cluster: ScaleFixture) {
     this.#cluster = cluster
   }
 

@@ -5,7 +5,7 @@
  */
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'
-import { ScaleCluster } from './scale-cluster.ts'
+import { ScaleFixture } from './scale-fixture.ts'
 import { PhaseTable } from './scale-table.ts'
 
 const { values } = parseArgs({
@@ -21,7 +21,7 @@ const [brokers, partitions, heavy] = [values.brokers, values.partitions, values.
   number,
 ]
 
-await using cluster = await ScaleCluster.start(brokers)
+await using cluster = await ScaleFixture.start(brokers)
 const table = new PhaseTable(cluster)
 const first = brokers
 await table.phase(`${brokers} brokers register`, () => cluster.startAll())

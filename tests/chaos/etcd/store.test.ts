@@ -5,10 +5,10 @@ import type { Lease, MetadataStore } from '@ottla/metadata'
 import type { EtcdStore } from '@ottla/metadata/etcd'
 import { COMPACT, type EtcdChannel, LEASE_REVOKE, RANGE } from '@ottla/metadata/testing/internals.ts'
 import { type StoreFixture, storeContract } from '@ottla/metadata/testing/store-contract.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
-import { openChannel, openStore } from './store-of.ts'
+import { openChannel, openStore } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 const TIMEOUT = { timeoutMs: 5_000 }

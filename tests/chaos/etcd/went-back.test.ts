@@ -5,10 +5,10 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { type Clock, systemClock } from '@ottla/base/time'
 import { StoreBroken } from '@ottla/metadata'
 import type { EtcdStore } from '@ottla/metadata/etcd'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { needs } from '../../support/debian.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
-import { committed, openStore, put } from './store-of.ts'
+import { committed, openStore, put } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 60_000 }

@@ -20,6 +20,7 @@ import {
 import type { BrokerConnection } from '@ottla/client/connection'
 import { ConnectionClosedError } from '@ottla/client/errors'
 import { HASTY } from '../../support/instant-timers.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const { signal } = new AbortController()
 
@@ -44,7 +45,7 @@ async function fixture(topics: readonly string[]) {
   )
   const stopThird = async (): Promise<void> => {
     await cluster.brokers[2]![Symbol.asyncDispose]()
-    while ((await describeCluster(client)).brokers.length > 2) await new Promise((resolve) => setImmediate(resolve))
+    await waitUntil('the broker to leave', async () => (await describeCluster(client)).brokers.length <= 2)
   }
   return { client, connect, stopThird, [Symbol.asyncDispose]: () => stack.disposeAsync() }
 }

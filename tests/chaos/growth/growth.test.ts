@@ -6,11 +6,10 @@ import { test } from 'node:test'
 import { planBalance, readCluster } from '@ottla/cli/testing/internals.ts'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, describeConfigs, listPartitionReassignments } from '@ottla/client/admin'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
 import { OTTLA, succeed } from '../../support/processes.ts'
-import { BrokerCluster } from '../etcd/broker-cluster.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { SpreadLoad } from './spread-load.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 120_000 }
@@ -52,8 +51,7 @@ test(
   'a new broker gets its share, another is drained, and producers and consumers do not notice',
   options,
   async () => {
-    await using etcd = await EtcdMember.start()
-    await using cluster = await BrokerCluster.start({ store: () => `etcd://${etcd.address}/growth`, brokers: 2 })
+    await using cluster = await BrokerCluster.start({ brokers: 2 })
     const { bootstrap } = cluster
     const ottla = async (...args: string[]) =>
       (await succeed(OTTLA, ['cluster', ...args, '--bootstrap', bootstrap])).output.toString()

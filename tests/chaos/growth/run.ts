@@ -14,10 +14,9 @@ import { type BrokerLoad, type Move, parseRate, planBalance, readCluster } from 
 import { type Client, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
 import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
-import { BrokerCluster } from '../etcd/broker-cluster.ts'
 import { SpreadLoad } from './spread-load.ts'
 
 const { values } = parseArgs({
@@ -139,8 +138,7 @@ if (skip !== undefined) throw new Error(`Cannot run: ${skip}`)
 // Each process of the cluster and the load listens for the end of this process.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
-await using etcd = await EtcdMember.start()
-await using cluster = await BrokerCluster.start({ store: () => `etcd://${etcd.address}/growth`, brokers: 2 })
+await using cluster = await BrokerCluster.start({ brokers: 2 })
 const { bootstrap } = cluster
 await using client = await openClient({ bootstrap })
 const assignments = Array.from({ length: PARTITIONS }, (_, i) => (i % 2 === 0 ? [1, 2] : [2, 1]))

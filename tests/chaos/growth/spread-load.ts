@@ -3,7 +3,7 @@ import { systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const PAUSE_MS = 5
 

@@ -2,8 +2,8 @@
 import type { Client } from '@ottla/client'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import type { MemberProcess } from '../../compat/groups/member-process.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { succeed } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { PARTITIONS, type Scene } from './scenarios.ts'
 import type { Seen, SteadyClient, SteadyKind } from './steady-client.ts'
 import { longestGapMs, type PartitionTally, type Placed, skips, tallyOf, undelivered } from './tally.ts'
@@ -89,7 +89,7 @@ async function unreadOf(
       unread = missing + undelivered(stored, deliveredTo(member, partition))
       return unread === 0 ? { found: true } : { missing: `${unread} records` }
     },
-    READERS_MS_MAX,
+    { timeoutMs: READERS_MS_MAX },
   ).catch(() => undefined)
   return unread
 }

@@ -1,6 +1,6 @@
 /** The list of what is done to clusters on hosts, and how soon producers must continue afterwards. */
 import { systemTimers } from '@ottla/base/time'
-import type { HostCluster } from './host-cluster.ts'
+import type { HostsFixture } from './hosts-fixture.ts'
 import type { Cut } from './network-partitions.ts'
 
 /** The default of `broker.session.timeout.ms`. */
@@ -17,7 +17,7 @@ const SILENCE_MS_MAX = SESSION_MS + MARGIN_MS
 export type VictimRole = 'neither' | 'controller' | 'controller and coordinator' | 'beside the leader of etcd'
 
 export interface Scene {
-  readonly cluster: HostCluster
+  readonly cluster: HostsFixture
   /** Leads a partition of each client's topic, and has the role of the scenario. */
   readonly victim: number
   readonly others: readonly number[]

@@ -8,9 +8,9 @@ import { createTopics } from '@ottla/client/admin'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { CONFLUENT, type GroupClient, KAFKAJS, OTTLA_CLASSIC } from '../../compat/groups/clients.ts'
 import { MemberProcess } from '../../compat/groups/member-process.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
-import { untilIsr } from '../etcd/broker-cluster.ts'
-import { HostCluster } from './host-cluster.ts'
+import { untilIsr } from '../../support/broker-cluster.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+import { HostsFixture } from './hosts-fixture.ts'
 import { type ClientResult, type Participant, resultOf } from './result.ts'
 import { PARTITIONS, type Scenario, type Scene } from './scenarios.ts'
 import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
@@ -38,7 +38,7 @@ export interface TrialResult {
 }
 
 export async function trial(scenario: Scenario): Promise<TrialResult> {
-  await using cluster = await HostCluster.start(scenario.hosts ?? HOSTS)
+  await using cluster = await HostsFixture.start(scenario.hosts ?? HOSTS)
   try {
     await using client = await openClient({ bootstrap: cluster.bootstrap })
     return await new Trial(scenario, { cluster, client }).run()
@@ -49,10 +49,10 @@ export async function trial(scenario: Scenario): Promise<TrialResult> {
 
 class Trial {
   readonly #scenario: Scenario
-  readonly #cluster: HostCluster
+  readonly #cluster: HostsFixture
   readonly #client: Client
 
-  constructor(scenario: Scenario, fixture: { cluster: HostCluster; client: Client }) {
+  constructor(scenario: Scenario, fixture: { cluster: HostsFixture; client: Client }) {
     this.#scenario = scenario
     this.#cluster = fixture.cluster
     this.#client = fixture.client
@@ -159,7 +159,7 @@ class Trial {
         const missing = participants.flatMap(({ steady }) => still(steady))
         return missing.length === 0 ? { found: true } : { missing: missing.join(', ') }
       },
-      RESUME_MS_MAX,
+      { timeoutMs: RESUME_MS_MAX },
     )
   }
 }

@@ -6,9 +6,9 @@
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { ApacheKafka } from '../../support/apache-kafka.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
 import { longestGapMs } from './tally.ts'
 
@@ -54,6 +54,6 @@ async function flowing(): Promise<void> {
   await waitUntil(
     'acknowledgements to everybody',
     async () => (clients.every(isFlowing) ? { found: true } : { missing: 'some' }),
-    RESUME_MS_MAX,
+    { timeoutMs: RESUME_MS_MAX },
   )
 }

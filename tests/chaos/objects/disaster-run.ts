@@ -7,12 +7,12 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'
 import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
-import { freePorts, startEtcd } from '../../support/etcd-process.ts'
+import { freePorts } from '../../support/etcd-process.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { BrokerCluster } from '../etcd/broker-cluster.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { recoverFromDisaster } from './disaster.ts'
 
 const credentials = { accessKeyId: 'ottla', secretAccessKey: 'ottla-secret' }
@@ -66,9 +66,7 @@ try {
     lostAfter: 'stated time',
     async start(settings) {
       await using parts = new AsyncDisposableStack()
-      const { members } = parts.use(await startEtcd(1))
-      const store = (): string => `etcd://${members[0]!.address}`
-      const { bootstrap } = parts.use(await BrokerCluster.start({ brokers: 3, store, settings }))
+      const { bootstrap } = parts.use(await BrokerCluster.start({ brokers: 3, settings }))
       const owned = parts.move()
       return { bootstrap, [Symbol.asyncDispose]: () => owned.disposeAsync() }
     },

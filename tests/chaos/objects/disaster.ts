@@ -17,9 +17,9 @@ import {
   listTopics,
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { OTTLA, run } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 export interface DisasterCluster extends AsyncDisposable {
   readonly bootstrap: string

@@ -16,12 +16,11 @@ import { type Client, listOffsets, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerCluster, untilIsr } from '../../support/broker-cluster.ts'
 import { needs } from '../../support/debian.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
 import { succeed } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
-import { BrokerCluster, untilIsr } from '../etcd/broker-cluster.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const { values } = parseArgs({
   options: { gigabytes: { type: 'string', default: '10' }, 'local-megabytes': { type: 'string', default: '1000' } },
@@ -148,7 +147,7 @@ async function untilCopied(client: Client): Promise<void> {
         ? { found: true }
         : { missing: `${bytes / MEGABYTE} MB` }
     },
-    WAIT_MS_MAX,
+    { timeoutMs: WAIT_MS_MAX },
   )
 }
 
@@ -165,10 +164,8 @@ if (skip !== undefined) throw new Error(skip)
 using objects = new TempDirectory('objects')
 const { bavail, bsize } = statfsSync(objects.path)
 assert(bavail * bsize > ROOM_SHARE * TOTAL_BYTES + 4 * LOCAL_BYTES, 'The disk has too little room: use --gigabytes')
-await using etcd = await EtcdMember.start()
 await using cluster = await BrokerCluster.start({
   brokers: 2,
-  store: () => `etcd://${etcd.address}`,
   settings: [
     'remote.log.storage.system.enable=true',
     `object.store=file://${objects.path}`,

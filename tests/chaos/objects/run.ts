@@ -9,10 +9,10 @@ import { after, test } from 'node:test'
 import { S3ObjectStore } from '@ottla/base/objects/s3'
 import { objectContract } from '@ottla/base/testing/object-contract.ts'
 import { useVariables } from '@ottla/base/testing/s3-fixture.ts'
-import { systemTimers } from '@ottla/base/time'
 import { freePorts } from '../../support/etcd-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { readBackAfterKill } from '../../support/tiered-records.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const ACCOUNT = { access: 'ottla', secret: 'ottla-secret' }
 const BUCKET = 'ottla-test'
@@ -49,16 +49,17 @@ async function open(): Promise<S3ObjectStore> {
   })
 }
 
-for (let waitedMs = 0; ; waitedMs += 100) {
+async function isServing(): Promise<true | { missing: string }> {
   try {
     await using store = await open()
     await store.list('')
-    break
+    return true
   } catch (error) {
-    if (waitedMs >= START_MS_MAX) throw error
-    await systemTimers.sleep(100)
+    return { missing: String(error) }
   }
 }
+
+await waitUntil('the object store', isServing, { timeoutMs: START_MS_MAX })
 
 objectContract('S3ObjectStore on versitygw', async (t) => {
   const store = await open()

@@ -8,7 +8,7 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { freePorts } from '../../support/etcd-process.ts'
-import { BROKER_IDS, SecuredCluster } from './secured-cluster.ts'
+import { BROKER_IDS, SecurityFixture } from './security-fixture.ts'
 import { SteadyLoad } from './steady-load.ts'
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`)
@@ -24,7 +24,7 @@ const STEPS: readonly (readonly [string, readonly string[]])[] = [
   ['brokers log in to each other over TLS', [CLIENTS]],
 ]
 
-await using cluster = await SecuredCluster.start(authority, [authority], { settings: OPEN, inside })
+await using cluster = await SecurityFixture.start(authority, [authority], { settings: OPEN, inside })
 await using client = await cluster.openClient([authority])
 await using load = await SteadyLoad.start(cluster, { client, trusted: [authority] })
 let topics = 0

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
 import { CertificateAuthority } from '../../support/certificates.ts'
-import { BROKER_IDS, SecuredCluster } from './secured-cluster.ts'
+import { BROKER_IDS, SecurityFixture } from './security-fixture.ts'
 import { SteadyLoad } from './steady-load.ts'
 
 const RELOADED = /uses the changed certificates from now on/
@@ -16,7 +16,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`)
 using old = await CertificateAuthority.make()
 using next = await CertificateAuthority.make()
 const both = [old, next]
-await using cluster = await SecuredCluster.start(old, [old])
+await using cluster = await SecurityFixture.start(old, [old])
 const { brokers, files } = cluster
 
 /** Stops each broker in order and starts it again, one after the other. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { needs } from '../../support/debian.ts'
-import { SecuredCluster } from './secured-cluster.ts'
+import { SecurityFixture } from './security-fixture.ts'
 import { SteadyLoad } from './steady-load.ts'
 
 const VICTIM = 1
@@ -15,7 +15,7 @@ test('a secured cluster loses nothing when a broker is killed, and comes back wi
   using old = await CertificateAuthority.make()
   using next = await CertificateAuthority.make()
   const trusted = [old, next]
-  await using cluster = await SecuredCluster.start(old, trusted)
+  await using cluster = await SecurityFixture.start(old, trusted)
   try {
     await using client = await cluster.openClient(trusted)
     await using load = await SteadyLoad.start(cluster, { client, trusted })

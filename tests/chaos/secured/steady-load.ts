@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { untilIsr } from '../../support/broker-cluster.ts'
 import type { CertificateAuthority } from '../../support/certificates.ts'
-import { untilIsr } from '../etcd/broker-cluster.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { storedIn } from '../hosts/result.ts'
 import { STEADY_KINDS, SteadyClient } from '../hosts/steady-client.ts'
 import { longestGapMs, skips, tallyOf, undelivered } from '../hosts/tally.ts'
-import { BROKER_IDS, type SecuredCluster } from './secured-cluster.ts'
+import { BROKER_IDS, type SecurityFixture } from './security-fixture.ts'
 
 const PARTITIONS = [0, 1]
 /** A client whose last acknowledgement is older than this is not being acknowledged now. */
@@ -23,7 +23,7 @@ export class SteadyLoad implements AsyncDisposable {
 
   /** Resolves when the records of every client are acknowledged. `trusted` is what the clients trust from now on. */
   static async start(
-    cluster: SecuredCluster,
+    cluster: SecurityFixture,
     { client, trusted }: { client: Client; trusted: readonly CertificateAuthority[] },
   ): Promise<SteadyLoad> {
     await using starting = new AsyncDisposableStack()

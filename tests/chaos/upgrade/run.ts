@@ -8,13 +8,13 @@ import assert from 'node:assert/strict'
 import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
 import { OTTLA } from '../../support/processes.ts'
 import { Installation } from './installation.ts'
-import { MixedCluster } from './mixed-cluster.ts'
+import { UpgradeFixture } from './upgrade-fixture.ts'
 
 const HIGHEST = SUPPORTED_FEATURES.find(({ name }) => name === METADATA_FEATURE)!.maxVersion
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`)
 
-async function stepAll(mixed: MixedCluster, ottla: string, what: string): Promise<void> {
+async function stepAll(mixed: UpgradeFixture, ottla: string, what: string): Promise<void> {
   for (const id of await mixed.inOrder()) {
     await mixed.become(id, ottla)
     say(`broker ${id} is ${what}; no acknowledgement for ${mixed.load.takeLongestGapMs()} ms at most`)
@@ -22,7 +22,7 @@ async function stepAll(mixed: MixedCluster, ottla: string, what: string): Promis
 }
 
 /** No controller can raise the level before the last broker has this version. */
-async function upgrade(mixed: MixedCluster): Promise<void> {
+async function upgrade(mixed: UpgradeFixture): Promise<void> {
   for (const id of await mixed.inOrder()) {
     const refusal = await mixed.raise(HIGHEST)
     assert.equal(refusal?.error, 'INVALID_UPDATE_VERSION')
@@ -36,7 +36,7 @@ async function upgrade(mixed: MixedCluster): Promise<void> {
   await mixed.administrate()
 }
 
-async function isRefused(mixed: MixedCluster, ottla: string): Promise<void> {
+async function isRefused(mixed: UpgradeFixture, ottla: string): Promise<void> {
   const [id] = await mixed.inOrder()
   await mixed.cluster.broker(id!).stop()
   const refused = await mixed.cluster.restart(id!, { ottla }).then(
@@ -51,7 +51,7 @@ async function main(revision: string | undefined): Promise<void> {
   if (revision === undefined) throw new Error('Cannot start: the revision to upgrade from is missing')
   using other = await Installation.of(revision)
   say(`installed ${revision}`)
-  await using mixed = await MixedCluster.start(other.ottla)
+  await using mixed = await UpgradeFixture.start(other.ottla)
   try {
     const before = await mixed.level()
     await stepAll(mixed, OTTLA, 'of this version')

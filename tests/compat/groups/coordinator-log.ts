@@ -21,7 +21,7 @@ import {
   OffsetCommitValue,
 } from '@ottla/protocol/persisted/offsets-and-groups.ts'
 import { type LogRecord, readRecords } from '@ottla/protocol/records'
-import { fetchOnce } from '../../support/cluster.ts'
+import { fetchOnce } from '../../support/requests.ts'
 
 /** Partitions have the form `topic-0`. */
 export type GroupEvent = { readonly group: string; readonly timestampMs: number } & (

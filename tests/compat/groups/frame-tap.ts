@@ -20,7 +20,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import type { BrokerAddress } from '../../support/cluster.ts'
+import type { BrokerAddress } from '../../support/requests.ts'
 
 /** A request and its response, decoded. */
 export interface Passed {

@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { BrokerProcess } from '../../support/broker-process.ts'
-import { connect, createTopic } from '../../support/cluster.ts'
 import { needs } from '../../support/debian.ts'
+import { connect, createTopic } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'
 import {

@@ -8,7 +8,7 @@ import type { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestOf, type ResponseOf } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { waitUntil } from './wait-until.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 type Answer = ResponseOf<typeof ConsumerGroupHeartbeat>
 type Owned = NonNullable<RequestOf<typeof ConsumerGroupHeartbeat>['topicPartitions']>

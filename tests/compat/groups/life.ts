@@ -4,7 +4,7 @@
  * receive every record, and no record again after it was committed.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
-import { createTopic } from '../../support/cluster.ts'
+import { createTopic } from '../../support/requests.ts'
 import type { GroupClient, Rebalance } from './clients.ts'
 import type { GroupObserver } from './group-view.ts'
 import { Load } from './load.ts'

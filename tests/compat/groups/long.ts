@@ -6,8 +6,8 @@
  * s here. Prints a line for each life. The exit code is 1 if one failed.
  */
 import { systemClock } from '@ottla/base/time'
-import { connect } from '../../support/cluster.ts'
 import { needs } from '../../support/debian.ts'
+import { connect } from '../../support/requests.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'
 import { CLIENTS_AT_HAND, type GroupClient } from './clients.ts'

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
-import { connect, createTopic } from '../../support/cluster.ts'
 import { needs } from '../../support/debian.ts'
+import { connect, createTopic } from '../../support/requests.ts'
 import { chosenParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { startBrokerOfGroups } from './broker-of-groups.ts'

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import type { JoinCommand, MemberTimes } from '../../support/clients/member-commands.ts'
+import { type Looked, waitUntil } from '../../support/wait-until.ts'
 import type { GroupClient, Rebalance } from './clients.ts'
 import { committedOffsets, type GroupObserver, type GroupView } from './group-view.ts'
 import { type Delivery, MemberProcess, type Program } from './member-process.ts'
 import type { Ownership } from './ownership.ts'
 import type { TopicFeed } from './topic-feed.ts'
-import { type Looked, waitUntil } from './wait-until.ts'
 
 /** Long enough that a busy machine does not expel members, and short enough for a test. */
 export const SESSION_MS = 6000
@@ -121,11 +121,9 @@ export class Party implements AsyncDisposable {
     const { group } = this.#options
     const { rounds, roundsMax, after = 'joining' } = wanted
     const least = this.#round + (rounds ?? 0)
-    const view = await waitUntil(
-      `group ${group} settle`,
-      async () => this.#look(await this.#view(), wanted, least),
-      wanted.waitMs,
-    )
+    const view = await waitUntil(`group ${group} settle`, async () => this.#look(await this.#view(), wanted, least), {
+      timeoutMs: wanted.waitMs,
+    })
     const most = rounds === undefined ? view.round : this.#round + (roundsMax ?? rounds)
     assert(
       view.round <= most,

@@ -3,7 +3,7 @@
  * another one is deleted. The group must notice each change in the smallest number of rounds, and receive every record.
  */
 import { systemClock } from '@ottla/base/time'
-import { createTopic } from '../../support/cluster.ts'
+import { createTopic } from '../../support/requests.ts'
 import type { Rebalance } from './clients.ts'
 import type { LifeOptions, LivedChange } from './life.ts'
 import { Load } from './load.ts'

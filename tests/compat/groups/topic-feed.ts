@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
-import { batchOf, produce } from '../../support/cluster.ts'
+import { batchOf, produce } from '../../support/requests.ts'
 
 export class TopicFeed {
   readonly #topic: string

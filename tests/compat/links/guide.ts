@@ -16,13 +16,13 @@ import { alterQuotas, createAcls, createTopics, listQuotas, setUserCredential } 
 import { Producer } from '@ottla/client/producer'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
-import { SecuredCluster } from '../../chaos/secured/secured-cluster.ts'
+import { SecurityFixture } from '../../chaos/secured/security-fixture.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
 import { OTTLA, REPOSITORY, succeed } from '../../support/processes.ts'
 import { storeSettings } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { jvmProgram } from '../foreign/toolchains.ts'
-import { waitUntil } from '../groups/wait-until.ts'
 import { SecuredKafka } from './secured-kafka.ts'
 
 const ORDERS = 200
@@ -39,7 +39,7 @@ using authority = await CertificateAuthority.make()
 await using kafka = await SecuredKafka.make(authority)
 const settings = ['offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
 await kafka.start()
-await using ottla = await SecuredCluster.start(authority, [authority], { settings })
+await using ottla = await SecurityFixture.start(authority, [authority], { settings })
 let [ordered, paid] = [0, 0]
 
 await prepare()
@@ -167,7 +167,7 @@ async function untilProcessed(client: Client): Promise<void> {
     const totals = await read('shop-totals')
     return totals.length >= paid ? { found: totals } : { missing: `${totals.length} of ${paid} totals` }
   }
-  const totals = await waitUntil('the results', hasAll, WAIT_MS)
+  const totals = await waitUntil('the results', hasAll, { timeoutMs: WAIT_MS })
   const ids = Array.from({ length: paid }, (_, id) => id)
   assert.deepEqual(await read('shop-paid'), ids.map((id) => `${id} customer-${id % CUSTOMERS}`).sort())
   assert.deepEqual(totals, ids.map((id) => `customer-${id % CUSTOMERS} ${Math.floor(id / CUSTOMERS) + 1}`).sort())

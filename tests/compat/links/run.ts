@@ -18,9 +18,9 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { PYTHON } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { CONFLUENT, type GroupClient, KAFKAJS, newerClients, OTTLA_848, OTTLA_CLASSIC } from '../groups/clients.ts'
 import { MemberProcess } from '../groups/member-process.ts'
-import { waitUntil } from '../groups/wait-until.ts'
 
 const GROUPS_OF_CLIENT = 4
 const PARTITIONS = 4
@@ -193,7 +193,7 @@ async function untilCopied(there: Client, here: Client): Promise<Map<string, num
     const left = mirrors.filter(({ topic, partition, endOffset }) => endOffset < ends.get(`${topic} ${partition}`)!)
     return mirrors.length === ends.size && left.length === 0 ? { found: true } : { missing: JSON.stringify(left) }
   }
-  await waitUntil('The copy is complete', isCopied, WAIT_MS)
+  await waitUntil('The copy is complete', isCopied, { timeoutMs: WAIT_MS })
   return ends
 }
 
@@ -208,7 +208,7 @@ async function untilRead(wanted: readonly string[], before: Groups, after: Group
   }
   const isRead = async () =>
     left().length === 0 ? { found: true } : { missing: `${left().join('\n')}\n${after.failures}` }
-  await waitUntil('Each group has each record', isRead, WAIT_MS)
+  await waitUntil('Each group has each record', isRead, { timeoutMs: WAIT_MS })
   for (const [group, values] of before.delivered) {
     const all = [...values, ...after.delivered.get(group)!]
     console.log(`${group}: ${all.length} records, ${all.length - new Set(all).size} of them twice`)

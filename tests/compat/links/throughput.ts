@@ -16,6 +16,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { cpuSecondsOf } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const [gigabytes = '2', classPath] = process.argv.slice(2)
 const RECORD_BYTES = 1000
@@ -69,14 +70,16 @@ async function measure(what: string, costs: Costs, act: () => Promise<void>): Pr
 }
 
 async function untilBegun(client: Client, isAlive: () => boolean): Promise<void> {
-  while ((await countAt(client).catch(() => 0)) === 0) {
+  const hasBegun = async (): Promise<boolean> => {
+    if ((await countAt(client).catch(() => 0)) > 0) return true
     if (!isAlive()) throw new Error('The copy has ended without a record')
-    await sleep(20)
+    return false
   }
+  await waitUntil('the first copied record', hasBegun, { timeoutMs: Infinity, intervalMs: 20 })
 }
 
 async function untilCopied(client: Client): Promise<void> {
-  while ((await countAt(client)) < COUNT) await sleep(50)
+  await waitUntil('the copy', async () => (await countAt(client)) >= COUNT, { timeoutMs: Infinity })
 }
 
 async function mirrorMaker(source: ApacheKafka, own: BrokerProcess, directory: TempDirectory): Promise<void> {

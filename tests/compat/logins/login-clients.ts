@@ -11,7 +11,7 @@ import { kafkaJars, kafkaObstacle } from '../../support/apache-kafka.ts'
 import { OTTLA, PYTHON, succeed } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
 import { goProgram } from '../foreign/toolchains.ts'
-import { type Login, MECHANISMS, type Mechanism } from './login-broker.ts'
+import { type Login, MECHANISMS, type Mechanism } from './sasl-fixture.ts'
 
 const { Kafka, logLevel } = kafkajs
 /** A client that has not told its error by then never will. */

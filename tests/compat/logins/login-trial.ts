@@ -1,7 +1,7 @@
 /** One client, one mechanism, with or without TLS: logs in rightly and wrongly, and looks into the broker's log. */
 import type { BrokerProcess } from '../../support/broker-process.ts'
-import type { LoginBroker, Mechanism } from './login-broker.ts'
 import type { LoginClient } from './login-clients.ts'
+import type { Mechanism, SaslFixture } from './sasl-fixture.ts'
 
 export interface Trial {
   readonly client: LoginClient
@@ -30,7 +30,7 @@ export function trialsOf(clients: readonly LoginClient[]): Trial[] {
 export const nameOf = ({ client, mechanism, hasTls }: Trial): string =>
   `${client.name} ${mechanism} ${hasTls ? 'with' : 'without'} TLS`
 
-export async function tryLogin({ client, mechanism, hasTls }: Trial, broker: LoginBroker): Promise<TrialResult> {
+export async function tryLogin({ client, mechanism, hasTls }: Trial, broker: SaslFixture): Promise<TrialResult> {
   const faults: string[] = []
   // The wrong login is first: kafkajs goes on with a password that was right.
   const before = broker.broker.logLines.length

@@ -4,9 +4,9 @@
  * told its error later than a second after the broker had refused it.
  */
 import { chosenParts, SkipError } from '../../support/run-parts.ts'
-import { LoginBroker } from './login-broker.ts'
 import { LOGIN_CLIENTS } from './login-clients.ts'
 import { nameOf, type Trial, trialsOf, tryLogin } from './login-trial.ts'
+import { SaslFixture } from './sasl-fixture.ts'
 
 const TOLD_MS_MAX = 1_000
 const ERROR_CHARS_MAX = 90
@@ -16,7 +16,7 @@ async function main(wanted: readonly string[]): Promise<number> {
     trialsOf(LOGIN_CLIENTS).map((trial) => ({ name: nameOf(trial), trial })),
     wanted,
   )
-  await using broker = await LoginBroker.start()
+  await using broker = await SaslFixture.start()
   console.log('| client | mechanism | TLS | writes and reads | is refused | after the broker’s refusal | says |')
   console.log('| --- | --- | --- | --- | --- | --- | --- |')
   let failed = 0
@@ -25,7 +25,7 @@ async function main(wanted: readonly string[]): Promise<number> {
   return failed === 0 ? 0 : 1
 }
 
-async function runOne(trial: Trial, broker: LoginBroker): Promise<boolean> {
+async function runOne(trial: Trial, broker: SaslFixture): Promise<boolean> {
   const cells = [trial.client.name, trial.mechanism, trial.hasTls ? 'yes' : 'no']
   try {
     await trial.client.ready?.()

@@ -17,12 +17,13 @@ import { describeShareRecords } from '@ottla/client/admin'
 import { Kafka } from '@ottla/client/kafka'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const NAME = 'jobs'
 const JOBS_PER_SEND = 10_000
 /** Jobs that are due so long after the restart still have to start. */
 const AFTER_RESTART_MS = 10_000
-const WAIT_MS_MAX = 60_000
+const WAIT = { intervalMs: 100 }
 
 const { values } = parseArgs({
   options: {
@@ -55,7 +56,7 @@ const working = consumer.forEach(noteStart, { concurrency: 100 })
 
 await addJobs()
 console.log(`${jobs} jobs added after ${secondsSince(beginMs)}`)
-await until(isIndexed, 'Some jobs are not indexed')
+await waitUntil('all jobs to be indexed', isIndexed, WAIT)
 console.log(`indexed after ${secondsSince(beginMs)}: ${memoryOf(first)}`)
 
 const indexedMs = Date.now()
@@ -111,15 +112,7 @@ function dueIn(fromMs: number, toMs: number): number[] {
 }
 
 function untilStarted(offsets: readonly number[]): Promise<void> {
-  return until(() => offsets.every((offset) => startMs.has(offset)), 'Some due jobs have not started')
-}
-
-async function until(isDone: () => boolean | Promise<boolean>, failure: string): Promise<void> {
-  const endMs = Date.now() + WAIT_MS_MAX
-  while (!(await isDone())) {
-    assert.ok(Date.now() < endMs, `${failure} after ${WAIT_MS_MAX} ms`)
-    await sleep(100)
-  }
+  return waitUntil('all due jobs to start', () => offsets.every((offset) => startMs.has(offset)), WAIT)
 }
 
 function latenessOf(offsets: readonly number[]): string {

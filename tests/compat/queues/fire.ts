@@ -17,6 +17,7 @@ import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { CLUSTERS, type FaultyCluster } from '../../chaos/faults/clusters.ts'
 import { NODE26 } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { type Letter, QueueLedger } from './queue-ledger.ts'
 import type { ConsumerProcessOptions, QueuePlace, QueueWord } from './queue-words.ts'
 
@@ -175,7 +176,7 @@ interface Scene {
 
 async function fight({ cluster, client, workers, ledger }: Scene): Promise<void> {
   const random = seededRandom(`fire ${values.seed}`)
-  while (ledger.deliveryCount === 0) await systemTimers.sleep(LOOK_MS)
+  await waitUntil('the first delivery', () => ledger.deliveryCount > 0)
   const endMs = systemClock.monotonicMs() + Number(values.seconds) * 1000
   let nextKillMs = 0
   for (let life = 1; systemClock.monotonicMs() < endMs; life++) {

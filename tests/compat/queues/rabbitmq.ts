@@ -5,9 +5,9 @@
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemTimers } from '@ottla/base/time'
 import { freePorts } from '../../support/etcd-process.ts'
 import { run } from '../../support/processes.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { installedModule } from './installed-module.ts'
 import type { JobQueue, QueueServer } from './job-queue.ts'
 import { TAKEN_MAX } from './kafka-queue.ts'
@@ -63,22 +63,19 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
     },
   })
   const url = `amqp://guest:guest@127.0.0.1:${port}`
-  const endMs = performance.now() + READY_MS_MAX
-  for (;;) {
+  const isServing = async (): Promise<boolean> => {
+    if (child.exitCode !== null) throw new Error('RabbitMQ does not start')
     const first = await amqp.connect(url).catch(() => null)
-    if (first !== null) {
-      await first.close()
-      break
-    }
-    if (child.exitCode !== null || performance.now() > endMs) throw new Error('RabbitMQ does not start')
-    await systemTimers.sleep(100)
+    await first?.close()
+    return first !== null
   }
+  await waitUntil('RabbitMQ to start', isServing, { timeoutMs: READY_MS_MAX })
   return {
     pid: child.pid!,
     queue: (name) => rabbitQueue({ amqp, url }, name, type),
     async [Symbol.asyncDispose]() {
       child.kill('SIGTERM')
-      while (child.exitCode === null && child.signalCode === null) await systemTimers.sleep(50)
+      await waitUntil('RabbitMQ to stop', () => child.exitCode !== null || child.signalCode !== null)
       // Erlang's name server stays when its last node has gone.
       await run('epmd', ['-port', String(epmdPort), '-kill'])
     },

@@ -16,6 +16,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { NODE26, PYTHON } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { GREEDY_PER_SECOND, GREEDY_RECORD_BYTES } from './load.ts'
 
 const { values } = parseArgs({ options: { seconds: { type: 'string', default: '120' } } })
@@ -104,7 +105,7 @@ async function tryOne(client: Client, greedy: Greedy, bootstrap: string): Promis
     await alterQuotas(client, [{ entity: { 'client-id': greedy.clientId }, values: { producer_byte_rate: limit } }])
     const child = greedy.start(bootstrap, topic)
     try {
-      while ((await bytesOf(client, topic)) === 0) await systemTimers.sleep(EVERY_MS)
+      await waitUntil('the first record', async () => (await bytesOf(client, topic)) > 0, { intervalMs: EVERY_MS })
       const startMs = systemClock.monotonicMs()
       const other = await notice(client, forMs)
       return { rate: (await bytesOf(client, topic)) / ((systemClock.monotonicMs() - startMs) / 1000), other }

@@ -10,8 +10,9 @@ import { BatchBuilder, batchesIn, readRecords } from '@ottla/protocol/records'
 import { allBatches } from '../../support/all-batches.ts'
 import { ApacheKafka, SERVER_JVM } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
-import { connect, createTopic, produce } from '../../support/cluster.ts'
+import { connect, createTopic, produce } from '../../support/requests.ts'
 import { CODECS } from '../../support/round-trip-clients.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { complaints, loggerWords } from './kafka-log.ts'
 import { exchangeFiles } from './log-exchange.ts'
 import type { ToolCheck } from './tool-check.ts'
@@ -31,7 +32,6 @@ const VALUE_BYTES = 800
 /** Every key whose number is a multiple of this gets a tombstone. */
 const TOMBSTONE_EVERY = 10
 const COMPACTED_MS_MAX = 60_000
-const LOOK_AGAIN_MS = 100
 
 export const COMPACTED_LOG_CHECKS: readonly ToolCheck[] = [
   { name: 'Apache Kafka serves and goes on compacting a log that Ottla compacted', run: toKafkaAndBack },
@@ -156,10 +156,7 @@ function checkpointOf(dataDir: string): number {
 }
 
 async function untilCheckpoint(dataDir: string, offset: number): Promise<void> {
-  const endMs = performance.now() + COMPACTED_MS_MAX
   const known = () => readdirSync(dataDir).includes(CHECKPOINT)
-  while (!known() || checkpointOf(dataDir) < offset) {
-    assert(performance.now() < endMs, `Compacted up to ${offset} in ${COMPACTED_MS_MAX} ms`)
-    await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS))
-  }
+  const isCompacted = () => known() && checkpointOf(dataDir) >= offset
+  await waitUntil(`the compaction up to ${offset}`, isCompacted, { timeoutMs: COMPACTED_MS_MAX })
 }

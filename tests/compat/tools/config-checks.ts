@@ -1,6 +1,6 @@
 /** kafka-configs shows, sets and resets the settings of topics, of a broker, of all brokers and of client metrics, and quotas. */
 import assert from 'node:assert/strict'
-import { connect, createTopic } from '../../support/cluster.ts'
+import { connect, createTopic } from '../../support/requests.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf } from './tool-output.ts'
 import type { ToolSession } from './tool-session.ts'

@@ -2,7 +2,7 @@
  * Kafka's consumers that join a group: kafka-console-consumer, kafka-consumer-perf-test and kafka-verifiable-consumer.
  */
 import assert from 'node:assert/strict'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import { committedOffsets } from '../groups/group-view.ts'
 import { GROUP_PROTOCOLS, type GroupProtocol, joining, SILENCE_MS_MAX } from './group-words.ts'
 import type { ToolCheck } from './tool-check.ts'

@@ -1,9 +1,9 @@
 /** kafka-consumer-groups and kafka-groups list, describe, change and delete groups with and without members. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { committedOffsets } from '../groups/group-view.ts'
-import { waitUntil } from '../groups/wait-until.ts'
 import { GROUP_PROTOCOLS, type GroupProtocol, joining, SILENCE_MS_MAX } from './group-words.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf, type Row, rowsIn } from './tool-output.ts'

@@ -9,7 +9,7 @@ import type { BrokerConnection } from '@ottla/client/connection'
 import { errorName } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
-import { type Produced, produce } from '../../support/cluster.ts'
+import { type Produced, produce } from '../../support/requests.ts'
 
 const BATCH_RECORDS = 3
 const ID_TRIES_MAX = 100

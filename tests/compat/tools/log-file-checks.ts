@@ -1,7 +1,7 @@
 /** kafka-dump-log reads the files of a topic with several segments, while a broker writes them. */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
-import { connect, createTopic, endOffset } from '../../support/cluster.ts'
+import { connect, createTopic, endOffset } from '../../support/requests.ts'
 import { CODECS } from '../../support/round-trip-clients.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { dumpedEntries, linesOf } from './tool-output.ts'

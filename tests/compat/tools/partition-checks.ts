@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { statSync, writeFileSync } from 'node:fs'
 import { BatchBuilder } from '@ottla/protocol/records'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { jsonLines, offsetsIn } from './tool-output.ts'
 import type { ToolSession } from './tool-session.ts'

@@ -1,9 +1,9 @@
 /** Kafka's producers write records, and the console consumer reads them from given partitions, without a group. */
 import assert from 'node:assert/strict'
-import { deferred } from '@ottla/base'
 import { batchAttributes, codecOf, compressionOf } from '@ottla/protocol/records'
-import { connect, createTopic, endOffset, fetchOnce } from '../../support/cluster.ts'
+import { connect, createTopic, endOffset, fetchOnce } from '../../support/requests.ts'
 import { CODECS, type CodecName } from '../../support/round-trip-clients.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { jsonLines, linesOf } from './tool-output.ts'
 import type { ToolSession } from './tool-session.ts'
@@ -17,7 +17,6 @@ const VERIFIABLE_RECORDS = 200
 const SILENCE_MS_MAX = '10000'
 /** With acks=0 the producer ends before the broker has written all records. */
 const WRITTEN_MS_MAX = 10_000
-const WRITTEN_RETRY_MS = 20
 
 export const RECORD_CHECKS: readonly ToolCheck[] = [
   ...CODECS.map((codec) => ({
@@ -134,11 +133,7 @@ async function storedCodec(session: ToolSession, topic: string): Promise<string 
 
 async function untilWritten(session: ToolSession, topic: string, count: number): Promise<void> {
   await using connection = await connect(session.address)
-  const lastMs = performance.now() + WRITTEN_MS_MAX
-  while ((await endOffset(connection, topic)) < count && performance.now() < lastMs) {
-    const { promise, resolve } = deferred<void>()
-    setTimeout(resolve, WRITTEN_RETRY_MS)
-    await promise
-  }
+  const isWritten = async () => (await endOffset(connection, topic)) >= count
+  await waitUntil(`${count} records in "${topic}"`, isWritten, { timeoutMs: WRITTEN_MS_MAX })
   assert.equal(await endOffset(connection, topic), count, `All records of "${topic}" are there, once each`)
 }

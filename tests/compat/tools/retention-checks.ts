@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
-import { systemClock, systemTimers } from '@ottla/base/time'
+import { systemClock } from '@ottla/base/time'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { BrokerProcess } from '../../support/broker-process.ts'
-import { connect, produce } from '../../support/cluster.ts'
+import { connect, produce } from '../../support/requests.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf, offsetsIn } from './tool-output.ts'
 import type { ToolSession } from './tool-session.ts'
@@ -18,7 +19,6 @@ const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', '
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
 /** The files of a topic are deleted a moment after the topic. */
 const GONE_MS_MAX = 10_000
-const GONE_RETRY_MS = 50
 /** The start of a tool takes longer than a check of the broker. More tries are only needed on a busy machine. */
 const TRIES_MAX = 10
 
@@ -74,8 +74,5 @@ async function starts(session: ToolSession, offset: number): Promise<void> {
 
 async function isGone({ dataDir }: ToolSession): Promise<void> {
   const isThere = () => readdirSync(dataDir).some((name) => name.startsWith(TOPIC))
-  for (let waitedMs = 0; isThere(); waitedMs += GONE_RETRY_MS) {
-    assert(waitedMs < GONE_MS_MAX, `The files of ${TOPIC} are gone`)
-    await systemTimers.sleep(GONE_RETRY_MS)
-  }
+  await waitUntil(`the deletion of the files of ${TOPIC}`, () => !isThere(), { timeoutMs: GONE_MS_MAX })
 }

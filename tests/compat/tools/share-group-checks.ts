@@ -1,6 +1,6 @@
 /** kafka-share-groups shows share groups, and sets and deletes their offsets; kafka-console-share-consumer reads as a member. */
 import assert from 'node:assert/strict'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf, rowsIn } from './tool-output.ts'
 import type { ToolSession } from './tool-session.ts'

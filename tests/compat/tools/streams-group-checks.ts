@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { openClient } from '@ottla/client'
 import { alterGroupOffsets } from '@ottla/client/admin'
-import { batchOf, connect, createTopic, produce } from '../../support/cluster.ts'
+import { batchOf, connect, createTopic, produce } from '../../support/requests.ts'
 import { StreamsMember } from '../../support/streams-member.ts'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf, rowsIn } from './tool-output.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { runKafkaTool } from '../../support/apache-kafka.ts'
-import type { BrokerAddress } from '../../support/cluster.ts'
+import type { BrokerAddress } from '../../support/requests.ts'
 import type { TempDirectory } from '../../support/temp-directory.ts'
 import type { Step } from '../../support/transcript.ts'
 import { KAFKA_TOOLS, type KafkaTool, toolWords } from './kafka-tools.ts'

@@ -10,8 +10,8 @@ import { createTopics } from '@ottla/client/admin'
 import { freePorts } from '../../support/etcd-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import type { Step } from '../../support/transcript.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { jvmProgram } from '../foreign/toolchains.ts'
-import { waitUntil } from '../groups/wait-until.ts'
 import type { TrialPlace } from './basics.ts'
 import { Copier } from './copiers.ts'
 import { Reading } from './reading.ts'
@@ -85,5 +85,5 @@ async function configure(rest: string, file: string): Promise<void> {
     if (answer === null) return { missing: 'it does not answer' }
     return answer.ok ? { found: true } : { missing: await answer.text() }
   }
-  await waitUntil('that Connect has taken the connector', look, WAIT_MS_MAX)
+  await waitUntil('that Connect has taken the connector', look, { timeoutMs: WAIT_MS_MAX })
 }

@@ -14,9 +14,9 @@ import { type Client, listOffsets, openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
-import { BrokerCluster } from '../../chaos/etcd/broker-cluster.ts'
-import { EtcdMember, freePorts } from '../../support/etcd-process.ts'
-import { waitUntil } from '../groups/wait-until.ts'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
+import { freePorts } from '../../support/etcd-process.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { Copier, type CopierProgram } from './copiers.ts'
 import { type Application, type Kill, RandomKills } from './random-kills.ts'
 import { Reading } from './reading.ts'
@@ -89,8 +89,7 @@ export async function copyUnderKills(
 ): Promise<KilledCopying> {
   const { seed, only = [] } = options
   const commands = await Promise.all(programs.map((program) => program.ready()))
-  await using etcd = await EtcdMember.start()
-  await using cluster = await startCluster(etcd)
+  await using cluster = await startCluster()
   const { bootstrap } = cluster
   await using client = await openClient({ bootstrap, backoff: { firstMs: 20, maxMs: 200 }, requestTimeoutMs: 5_000 })
   const topics = [SOURCE, ...programs.map(({ name }) => `copy-${name}`)]
@@ -113,11 +112,10 @@ export async function copyUnderKills(
   }
 }
 
-async function startCluster(etcd: EtcdMember): Promise<BrokerCluster> {
+async function startCluster(): Promise<BrokerCluster> {
   const ports = await freePorts(BROKERS)
   return await BrokerCluster.start({
     brokers: BROKERS,
-    store: () => `etcd://${etcd.address}`,
     settings: SETTINGS,
     listen: (id) => `127.0.0.1:${ports[id - 1]}`,
   })
@@ -166,7 +164,7 @@ async function untilCopied(readings: readonly Reading[], records: number): Promi
       ? { found: true }
       : { missing: `of ${records} records the topics have ${counts}` }
   }
-  await waitUntil('that all is copied', look, COPIED_MS_MAX)
+  await waitUntil('that all is copied', look, { timeoutMs: COPIED_MS_MAX })
 }
 
 /** Where open transactions hold readers up. */

@@ -14,6 +14,7 @@ import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { ApacheKafka, kafkaObstacle } from '../../support/apache-kafka.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const PARTITIONS = 3
 const RECORDS = 600
@@ -46,13 +47,12 @@ const started = new Map<string, Promise<{ readonly bootstrap: string }>>()
 /** A commit is acknowledged before its markers are in the partitions. Until then consumers do not see its records. */
 async function untilMarked(client: Client, topic: string): Promise<void> {
   const queries = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, at: 'end' }) as const)
-  const endMs = performance.now() + MARKED_MS_MAX
-  while (performance.now() < endMs) {
+  const isMarked = async (): Promise<boolean> => {
     const ends = await listOffsets(client, queries)
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
-    if (stable.every(({ offset }, index) => offset === ends[index]!.offset)) return
+    return stable.every(({ offset }, index) => offset === ends[index]!.offset)
   }
-  throw new Error(`"${topic}" has an open transaction after ${MARKED_MS_MAX} ms`)
+  await waitUntil(`the transaction markers of "${topic}"`, isMarked, { timeoutMs: MARKED_MS_MAX })
 }
 
 async function committedValues(client: Client, topic: string): Promise<string[]> {

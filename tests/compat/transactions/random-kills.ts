@@ -3,7 +3,7 @@ import type { Random } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
-import type { BrokerCluster } from '../../chaos/etcd/broker-cluster.ts'
+import type { BrokerCluster } from '../../support/broker-cluster.ts'
 import type { Copier } from './copiers.ts'
 
 /** Kills come within this time from the start of a round. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
-import { waitUntil } from '../groups/wait-until.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 /** What is committed in a topic, by partition, as far as it was read. */
 export class Reading {
@@ -24,7 +24,7 @@ export class Reading {
   /** Resolves once it holds at least so many. */
   async untilCount(count: number, waitMs: number): Promise<void> {
     const look = async () => (this.count >= count ? { found: true } : { missing: `there are ${this.count}` })
-    await waitUntil(`${count} committed records`, look, waitMs)
+    await waitUntil(`${count} committed records`, look, { timeoutMs: waitMs })
   }
 
   /** Throws where it is not the beginning of what `other` has or will have. */

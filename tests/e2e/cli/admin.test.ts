@@ -6,6 +6,7 @@ import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { ottlaAt } from '../../support/ottla-command.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const RECORDS = 10
 const OLD_MS = Date.parse('2026-01-01T00:00:00Z')
@@ -115,7 +116,10 @@ test('a reassignment file is shown, then executed; partitions with problems are 
   const file = `\uFEFF${JSON.stringify({ version: 1, partitions }, null, 2).replaceAll('\n', '\r\n')}`
   assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file }), /moved +0 +1 +2[\s\S]*Nothing was changed/)
   assert.match(await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file }), /1 reassignments have started/)
-  while (JSON.parse(await ottla(['cluster', 'moves', '--json'])).length > 0);
+  await waitUntil(
+    'the end of the moves',
+    async () => JSON.parse(await ottla(['cluster', 'moves', '--json'])).length === 0,
+  )
   assert.match(await ottla(['topic', 'describe', 'moved']), /0 +2 +2 +2/)
   const again = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file })
   assert.match(again, /0 reassignments have started.*\n1 partition had these replicas already\.\n$/)

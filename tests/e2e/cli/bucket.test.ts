@@ -7,10 +7,10 @@ import { openClient } from '@ottla/client'
 import { createTopics, deleteTopics, listOffsets } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 function startOn(objects: string, dataDir: string, more: readonly string[] = []): Promise<BrokerProcess> {
   mkdirSync(objects)

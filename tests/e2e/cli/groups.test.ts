@@ -19,6 +19,7 @@ import {
 import { GroupConsumer, type GroupConsumerOptions } from '@ottla/client/consumer'
 import { DisposedError } from '@ottla/client/errors'
 import { Producer } from '@ottla/client/producer'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const PARTITIONS = 3
 /**
@@ -77,12 +78,6 @@ async function member(client: Client, options: Partial<GroupConsumerOptions>, se
   return { consumer, reading, nextAssignment }
 }
 
-async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  // This waits for turns of the event loop, not for time. If the condition never becomes true, the test's timeout ends
-  // it.
-  while (!(await isSo())) await new Promise<void>((resolve) => setImmediate(resolve))
-}
-
 for (const protocol of ['classic', 'consumer'] as const) {
   test(`${protocol}: a second member gets its share, and no record is lost or read twice`, {
     timeout: 60_000,
@@ -91,18 +86,18 @@ for (const protocol of ['classic', 'consumer'] as const) {
     const seen: string[] = []
     await it.produce(0, 300)
     const first = await member(it.client, { protocol }, seen)
-    await until(() => seen.length === 300)
+    await waitUntil('the records', () => seen.length === 300)
     assert.equal(first.consumer.assignment.length, PARTITIONS)
     const second = await member(it.client, { protocol }, seen)
     await second.nextAssignment()
     await it.produce(300, 600)
-    await until(() => seen.length >= 600)
+    await waitUntil('the records', () => seen.length >= 600)
     const shares = [first, second].map(({ consumer }) => consumer.assignment.length).sort()
     assert.deepEqual(shares, [1, 2])
     await first.consumer.leave()
-    await until(() => second.consumer.assignment.length === PARTITIONS)
+    await waitUntil('the assignment', () => second.consumer.assignment.length === PARTITIONS)
     await it.produce(600, 900)
-    await until(() => seen.length >= 900)
+    await waitUntil('the records', () => seen.length >= 900)
     await second.consumer.leave()
     await Promise.all([first.reading, second.reading])
     assert.equal(seen.length, 900)
@@ -147,7 +142,7 @@ test('auto uses the consumer protocol if the broker supports it; the broker appl
     { name: 'less', partitions: 1 },
   ])
   const { consumer, reading } = await member(it.client, { pattern: 't|more-.*' }, [])
-  await until(() => consumer.assignment.length === PARTITIONS + 2)
+  await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 2)
   const [group] = await describeGroups(it.client, ['g'])
   assert.equal(group?.type, 'consumer')
   await consumer.leave()
@@ -157,12 +152,12 @@ test('auto uses the consumer protocol if the broker supports it; the broker appl
 test('classic: topics and partitions that are created later are read too', { timeout: 60_000 }, async () => {
   await using it = await fixture()
   const { consumer, reading } = await member(it.client, { pattern: 't|later-.*', protocol: 'classic' }, [])
-  await until(() => consumer.assignment.length === PARTITIONS)
+  await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS)
   await createTopics(it.client, [{ name: 'later-1', partitions: 2 }])
-  await until(() => consumer.assignment.length === PARTITIONS + 2)
+  await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 2)
   await createPartitions(it.client, [{ name: 't', total: PARTITIONS + 1 }])
   await it.client.metadata.refresh()
-  await until(() => consumer.assignment.length === PARTITIONS + 3)
+  await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS + 3)
   await consumer.leave()
   await reading
 })
@@ -175,7 +170,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
     await it.produce(0, 30)
     const seen: string[] = []
     const { consumer, reading } = await member(it.client, { protocol }, seen)
-    await until(() => seen.length === 30)
+    await waitUntil('the records', () => seen.length === 30)
     await consumer.commit()
     const partitions = [{ topic: 't', partition: 0 }]
     const [refused] = await deleteGroupOffsets(it.client, 'g', { partitions })
@@ -248,7 +243,7 @@ test('consume --group commits the records that it wrote, leaves when interrupted
     ['consumer', 60],
   ] as const) {
     const run = command(it.bootstrap, ['consume', 't', '--group', 'g', '--protocol', protocol])
-    await until(() => run.text().split('\n').length > 30)
+    await waitUntil('the output', () => run.text().split('\n').length > 30)
     const during = await output(it.bootstrap, ['group', 'describe', 'g'])
     assert.match(during, /ottla-cli/)
     assert.match(during, /members: +1\n/)
@@ -274,7 +269,7 @@ test('consume --group fails if its output cannot be written, and does not commit
   await using it = await fixture()
   await it.produce(0, 30)
   const run = command(it.bootstrap, ['consume', 't', '--group', 'g'])
-  await until(() => run.text().split('\n').length > 30)
+  await waitUntil('the output', () => run.text().split('\n').length > 30)
   run.fillDisk()
   await it.produce(30, 60)
   assert.equal(await run.code, 1)

@@ -4,8 +4,8 @@ import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { openClient } from '@ottla/client'
 import { describeConfigs } from '@ottla/client/admin'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
 import { type OttlaCommand, ottlaAt } from '../../support/ottla-command.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 let [source, own]: (Broker | null)[] = [null, null]
 let there: OttlaCommand

@@ -17,6 +17,7 @@ import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { leaveTransactionOpen, UNVERIFIED_SETTINGS } from '../../support/open-transaction.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 
 const HOUR_MS = 3_600_000
 const cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0, settings: UNVERIFIED_SETTINGS })
@@ -89,7 +90,7 @@ test('transactions are listed by state, age and pattern, and described with thei
 /** A producer has its answer before the end markers of its transaction are written. */
 async function untilEnd(topic: string, offset: number): Promise<void> {
   const query = { topic, partition: 0, at: 'end' } as const
-  while ((await listOffsets(client, [query]))[0]!.offset < offset);
+  await waitUntil(`offset ${offset} of ${topic}`, async () => (await listOffsets(client, [query]))[0]!.offset >= offset)
 }
 
 /** Writes committed, aborted and plain records, with gaps between them. Returns the values of the valid ones. */

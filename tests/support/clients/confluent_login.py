@@ -1,5 +1,5 @@
 """
-Arguments: topic, text, and the login as JSON (tests/compat/logins/login-broker.ts). Writes the text by librdkafka, and prints what the topic
+Arguments: topic, text, and the login as JSON (tests/compat/logins/sasl-fixture.ts). Writes the text by librdkafka, and prints what the topic
 has. If the broker refuses the login, prints the error and ends.
 """
 

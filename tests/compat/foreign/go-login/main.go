@@ -1,4 +1,4 @@
-// Arguments: topic, text, and the login as JSON (tests/compat/logins/login-broker.ts). Writes the text, and prints what the topic has. If the
+// Arguments: topic, text, and the login as JSON (tests/compat/logins/sasl-fixture.ts). Writes the text, and prints what the topic has. If the
 // broker refuses the login, prints the error and ends.
 package main
 

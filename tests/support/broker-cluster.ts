@@ -1,13 +1,16 @@
-/** Brokers in their own processes that share one etcd, and their data directories, which stay when a process ends. */
+/** The one way to run several brokers in their own processes on etcd. Owns their data directories, which outlive a process. */
 import { assert } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
-import { imageOf } from '@ottla/metadata'
-import { type Looked, waitUntil } from '../../compat/groups/wait-until.ts'
-import { BrokerProcess } from '../../support/broker-process.ts'
-import { OTTLA } from '../../support/processes.ts'
-import { TempDirectory } from '../../support/temp-directory.ts'
-import { openStore } from './store-of.ts'
+import { imageOf, type MetadataImage } from '@ottla/metadata'
+import { BrokerProcess } from './broker-process.ts'
+import { EtcdMember } from './etcd-process.ts'
+import { openStore } from './etcd-store.ts'
+import { OTTLA } from './processes.ts'
+import { TempDirectory } from './temp-directory.ts'
+import { type Looked, waitUntil } from './wait-until.ts'
+
+const PREFIX = '/cluster'
 
 interface Member {
   readonly directory: TempDirectory
@@ -17,8 +20,8 @@ interface Member {
 }
 
 export interface ClusterOptions {
-  /** The value of each broker's `metadata.store`. */
-  readonly store: (id: number) => string
+  /** The value of each broker's `metadata.store`. Default: the cluster starts an etcd of its own. */
+  readonly store?: (id: number) => string
   readonly brokers: number
   /** The address of each broker. Default: a free port of 127.0.0.1. Null: the settings have the listeners. */
   readonly listen?: (id: number) => string | null
@@ -34,12 +37,14 @@ export interface ClusterOptions {
 
 export class BrokerCluster implements AsyncDisposable {
   readonly #options: ClusterOptions
+  /** Null if the options have a `store`. */
+  readonly #etcd: EtcdMember | null
   readonly #members = new Map<number, Member>()
 
   /** Starts brokers with the ids from 1 on, at the same time. Resolves when all of them serve. */
   static async start(options: ClusterOptions): Promise<BrokerCluster> {
     const { brokers, ottla = OTTLA } = options
-    const cluster = new BrokerCluster(options)
+    const cluster = new BrokerCluster(options, options.store === undefined ? await EtcdMember.start() : null)
     try {
       await Promise.all(Array.from({ length: brokers }, (_, i) => cluster.#launch(i + 1, ottla).ready()))
       return cluster
@@ -49,8 +54,9 @@ export class BrokerCluster implements AsyncDisposable {
     }
   }
 
-  private constructor(options: ClusterOptions) {
+  private constructor(options: ClusterOptions, etcd: EtcdMember | null) {
     this.#options = options
+    this.#etcd = etcd
   }
 
   get bootstrap(): string {
@@ -89,6 +95,13 @@ export class BrokerCluster implements AsyncDisposable {
     await this.#launch(id, OTTLA).ready()
   }
 
+  /** The metadata in the cluster's own etcd. */
+  async image(): Promise<MetadataImage> {
+    assert(this.#etcd !== null, 'The cluster has an etcd of its own')
+    await using store = await openStore({ addresses: [this.#etcd.address], prefix: PREFIX })
+    return imageOf(await store.read(''))
+  }
+
   /** The logs of the brokers, for error messages. */
   get logs(): string {
     return Array.from(this.#members, ([id, { earlierLines, process }]) =>
@@ -99,6 +112,7 @@ export class BrokerCluster implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(Array.from(this.#members.values(), ({ process }) => process.kill()))
     for (const { directory } of this.#members.values()) directory[Symbol.dispose]()
+    await this.#etcd?.[Symbol.asyncDispose]()
   }
 
   #launch(id: number, ottla: string): BrokerProcess {
@@ -106,7 +120,11 @@ export class BrokerCluster implements AsyncDisposable {
     const directory = before?.directory ?? new TempDirectory(`broker-${id}`)
     const earlierLines = before === undefined ? [] : [...before.earlierLines, ...before.process.logLines]
     const { store, settings = [], args = () => [], listen, wrapper } = this.#options
-    const words = [`node.id=${id}`, `metadata.store=${store(id)}`, ...settings]
+    const words = [
+      `node.id=${id}`,
+      `metadata.store=${store?.(id) ?? `etcd://${this.#etcd!.address}${PREFIX}`}`,
+      ...settings,
+    ]
     const process = BrokerProcess.launch({
       ottla,
       dataDir: directory.path,
@@ -117,12 +135,6 @@ export class BrokerCluster implements AsyncDisposable {
     this.#members.set(id, { directory, process, earlierLines })
     return process
   }
-}
-
-/** The id of the controller, or NO_CONTROLLER. `prefix` is the one in `metadata.store`. */
-export async function controllerOf(etcd: string, prefix: string): Promise<number> {
-  await using store = await openStore({ addresses: [etcd], prefix })
-  return imageOf(await store.read('')).controllerId
 }
 
 export interface PartitionState {
@@ -149,7 +161,7 @@ export async function untilIsr(
       ? { found: states[0]! }
       : { missing: JSON.stringify(states) }
   }
-  return await waitUntil(`the in-sync set ${wanted} of ${topic}`, look, waitMs)
+  return await waitUntil(`the in-sync set ${wanted} of ${topic}`, look, { timeoutMs: waitMs })
 }
 
 async function statesOf(client: Client, topic: string): Promise<PartitionState[]> {

@@ -5,22 +5,22 @@
 
 import { type Client, type ClientOptions, openClient } from '@ottla/client'
 import { createAcls, createTopics, setUserCredential } from '@ottla/client/admin'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
 import type { CertificateAuthority } from '../../support/certificates.ts'
 import { EtcdMember, freePorts } from '../../support/etcd-process.ts'
-import { BrokerCluster } from '../etcd/broker-cluster.ts'
 import type { SteadyLogin } from '../hosts/steady-commands.ts'
 import { ADMIN, ClusterFiles, MECHANISM, read } from './cluster-files.ts'
 
 export const BROKER_IDS: readonly number[] = [1, 2, 3]
 
-export interface SecuredClusterOptions {
+export interface SecurityFixtureOptions {
   /** For each broker, instead of, or besides, the settings of a secured one. */
   readonly settings?: readonly string[]
   /** Another listener for each broker. */
   readonly inside?: (id: number) => string
 }
 
-export class SecuredCluster implements AsyncDisposable {
+export class SecurityFixture implements AsyncDisposable {
   readonly brokers: BrokerCluster
   readonly files: ClusterFiles
   readonly #etcd: EtcdMember
@@ -30,8 +30,8 @@ export class SecuredCluster implements AsyncDisposable {
   static async start(
     authority: CertificateAuthority,
     trusted: readonly CertificateAuthority[],
-    { settings = [], inside }: SecuredClusterOptions = {},
-  ): Promise<SecuredCluster> {
+    { settings = [], inside }: SecurityFixtureOptions = {},
+  ): Promise<SecurityFixture> {
     await using stack = new AsyncDisposableStack()
     const ports = await freePorts(BROKER_IDS.length)
     const secured = (id: number): string => `SASL_SSL://127.0.0.1:${ports[id - 1]}`
@@ -51,7 +51,7 @@ export class SecuredCluster implements AsyncDisposable {
       args: (id) => [files.settingsOf(id), '--add-scram', files.users],
     })
     stack.use(brokers)
-    return new SecuredCluster({ brokers, files, etcd, stack: stack.move() })
+    return new SecurityFixture({ brokers, files, etcd, stack: stack.move() })
   }
 
   private constructor(parts: {

@@ -35,7 +35,7 @@ const WRONG = 'wrong-secret'
 const SECRETS: readonly string[] = [PASSWORD, WRONG, PROVIDER_CLIENT.secret]
 const MODULES = 'org.apache.kafka.common.security'
 
-export class LoginBroker implements AsyncDisposable {
+export class SaslFixture implements AsyncDisposable {
   readonly #stack: AsyncDisposableStack
   readonly #directory: TempDirectory
   readonly #authority: CertificateAuthority
@@ -44,7 +44,7 @@ export class LoginBroker implements AsyncDisposable {
   readonly broker: BrokerProcess
   #logins = 0
 
-  static async start(): Promise<LoginBroker> {
+  static async start(): Promise<SaslFixture> {
     await using stack = new AsyncDisposableStack()
     const directory = stack.use(new TempDirectory('logins'))
     const authority = stack.use(await CertificateAuthority.make())
@@ -66,7 +66,7 @@ export class LoginBroker implements AsyncDisposable {
     const listeners = [`SASL_SSL://127.0.0.1:${ports[1]}`, `SASL_PLAINTEXT://127.0.0.1:${ports[0]}`]
     const args = ['--add-scram', users]
     const broker = stack.use(await startSecured({ directory, authority, listeners, settings, args }))
-    return new LoginBroker({ stack: stack.move(), directory, authority, provider, ports, broker })
+    return new SaslFixture({ stack: stack.move(), directory, authority, provider, ports, broker })
   }
 
   private constructor(parts: {

@@ -14,15 +14,14 @@ import {
   updateFeatures,
 } from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
-import { imageOf, METADATA_FEATURE, type MetadataImage } from '@ottla/metadata'
+import { METADATA_FEATURE } from '@ottla/metadata'
 import type { ProtocolError } from '@ottla/protocol'
-import { connect } from '../../support/cluster.ts'
-import { EtcdMember, freePorts } from '../../support/etcd-process.ts'
+import { BrokerCluster, untilIsr } from '../../support/broker-cluster.ts'
+import { freePorts } from '../../support/etcd-process.ts'
+import { connect } from '../../support/requests.ts'
 import { ConfluentProducer } from '../crash/confluent-producer.ts'
 import { Lane } from '../crash/lanes.ts'
-import { BrokerCluster, untilIsr } from '../etcd/broker-cluster.ts'
 import { Load } from '../etcd/load.ts'
-import { openStore } from '../etcd/store-of.ts'
 
 const IDS = [1, 2, 3]
 const [OURS, THEIRS] = ['of-ottla', 'of-librdkafka']
@@ -34,23 +33,20 @@ const LEADERS = [
 /** Records that must be acknowledged between two steps. */
 const RECORDS = 20
 
-export class MixedCluster implements AsyncDisposable {
+export class UpgradeFixture implements AsyncDisposable {
   readonly cluster: BrokerCluster
   readonly client: Client
   readonly load: Load
   readonly #stack: AsyncDisposableStack
-  readonly #etcd: EtcdMember
   readonly #producer: ConfluentProducer
   #steps = 0
 
   /** `ottla` is the command that starts all brokers at first. */
-  static async start(ottla: string): Promise<MixedCluster> {
+  static async start(ottla: string): Promise<UpgradeFixture> {
     await using stack = new AsyncDisposableStack()
-    const etcd = stack.use(await EtcdMember.start())
-    const store = (): string => `etcd://${etcd.address}/mixed`
     const ports = await freePorts(IDS.length)
     const listen = (id: number): string => `127.0.0.1:${ports[id - 1]}`
-    const cluster = stack.use(await BrokerCluster.start({ store, brokers: IDS.length, ottla, listen }))
+    const cluster = stack.use(await BrokerCluster.start({ brokers: IDS.length, ottla, listen }))
     const client = stack.use(await openClient({ bootstrap: cluster.bootstrap }))
     const configs = { 'min.insync.replicas': '2' }
     const topics = [
@@ -61,33 +57,26 @@ export class MixedCluster implements AsyncDisposable {
     const load = stack.use(new Load(client, OURS))
     const lanes = LEADERS.map((_, partition) => new Lane(THEIRS, partition))
     const producer = stack.use(new ConfluentProducer({ bootstrap: cluster.bootstrap, lanes }))
-    return new MixedCluster({ cluster, client, load, etcd, producer, stack: stack.move() })
+    return new UpgradeFixture({ cluster, client, load, producer, stack: stack.move() })
   }
 
   private constructor(parts: {
     cluster: BrokerCluster
     client: Client
     load: Load
-    etcd: EtcdMember
     producer: ConfluentProducer
     stack: AsyncDisposableStack
   }) {
     this.cluster = parts.cluster
     this.client = parts.client
     this.load = parts.load
-    this.#etcd = parts.etcd
     this.#producer = parts.producer
     this.#stack = parts.stack
   }
 
-  async image(): Promise<MetadataImage> {
-    await using store = await openStore({ addresses: [this.#etcd.address], prefix: '/mixed' })
-    return imageOf(await store.read(''))
-  }
-
   /** The controller is the last one, so that it leads brokers of the other version before one of them takes over. */
   async inOrder(): Promise<number[]> {
-    const { controllerId } = await this.image()
+    const { controllerId } = await this.cluster.image()
     return [...IDS.filter((id) => id !== controllerId), controllerId]
   }
 
@@ -136,7 +125,7 @@ export class MixedCluster implements AsyncDisposable {
   }
 
   async level(): Promise<number | null> {
-    return (await this.image()).features.levels.get(METADATA_FEATURE) ?? null
+    return (await this.cluster.image()).features.levels.get(METADATA_FEATURE) ?? null
   }
 
   /** Ends the load. Checks that every acknowledged record is there once and in order. Returns their number. */

@@ -3,10 +3,10 @@
  * host. Broker n is on host n − 1. Also finds the controller and etcd's leader.
  */
 import { imageOf } from '@ottla/metadata'
-import { waitUntil } from '../../compat/groups/wait-until.ts'
+import { BrokerCluster } from '../../support/broker-cluster.ts'
 import { type EtcdCluster, type EtcdMember, startEtcdOn } from '../../support/etcd-process.ts'
-import { BrokerCluster } from '../etcd/broker-cluster.ts'
-import { openStore } from '../etcd/store-of.ts'
+import { openStore } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { Hosts } from './hosts.ts'
 import { BROKER_PORT, type Cut, rulesOf } from './network-partitions.ts'
 
@@ -15,13 +15,13 @@ const ETCD_MEMBERS = 3
 const ETCD_TIMING = ['--heartbeat-interval', '100', '--election-timeout', '1000']
 const PREFIX = '/hosts'
 
-export class HostCluster implements AsyncDisposable {
+export class HostsFixture implements AsyncDisposable {
   readonly hosts: Hosts
   readonly brokers: BrokerCluster
   readonly #etcd: EtcdCluster
   readonly #stack: AsyncDisposableStack
 
-  static async start(count: number): Promise<HostCluster> {
+  static async start(count: number): Promise<HostsFixture> {
     await using stack = new AsyncDisposableStack()
     const hosts = stack.use(new Hosts(count))
     const etcd = stack.use(await startEtcdOn(hosts.all.slice(0, ETCD_MEMBERS), { args: ETCD_TIMING }))
@@ -34,7 +34,7 @@ export class HostCluster implements AsyncDisposable {
         wrapper: (id) => hosts.all[id - 1]!.wrapper,
       }),
     )
-    return new HostCluster({ hosts, brokers, etcd, stack: stack.move() })
+    return new HostsFixture({ hosts, brokers, etcd, stack: stack.move() })
   }
 
   private constructor(parts: { hosts: Hosts; brokers: BrokerCluster; etcd: EtcdCluster; stack: AsyncDisposableStack }) {

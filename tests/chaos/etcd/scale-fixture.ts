@@ -18,7 +18,8 @@ import {
 import { ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
 import { EtcdMember } from '../../support/etcd-process.ts'
-import { openStore } from './store-of.ts'
+import { openStore } from '../../support/etcd-store.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { type CommitSample, WatchedStore } from './watched-store.ts'
 
 const REPLICAS = 3
@@ -45,7 +46,7 @@ const REAL_TIME: Timers & Clock = {
   monotonicMs: () => systemClock.monotonicMs(),
 }
 
-export class ScaleCluster implements AsyncDisposable {
+export class ScaleFixture implements AsyncDisposable {
   readonly etcd: EtcdMember
   readonly #disks = new Map<number, MemoryDisk>()
   /** For the running brokers. */
@@ -55,12 +56,12 @@ export class ScaleCluster implements AsyncDisposable {
   readonly #logger = new NodeLogger({ clock: systemClock, level: 'error', format: 'human' })
 
   /** Starts etcd. No broker runs yet. */
-  static async start(brokers: number): Promise<ScaleCluster> {
+  static async start(brokers: number): Promise<ScaleFixture> {
     const etcd = await EtcdMember.start()
     const observer = await openStore({ addresses: [etcd.address], prefix: PREFIX })
     const onFailure = (error: unknown): void => void process.stderr.write(`The observer has failed: ${error}\n`)
     const watcher = await MetadataWatcher.open({ store: observer, onImage: () => {}, onFailure })
-    return new ScaleCluster(brokers, { etcd, observer, watcher })
+    return new ScaleFixture(brokers, { etcd, observer, watcher })
   }
 
   private constructor(brokers: number, parts: { etcd: EtcdMember; observer: MetadataStore; watcher: MetadataWatcher }) {
@@ -203,11 +204,8 @@ export class ScaleCluster implements AsyncDisposable {
   async #publishedEverywhere(startMs = systemClock.monotonicMs()): Promise<string> {
     const { revision } = imageOf(await this.#observer.read('controller'))
     const stores = Array.from(this.#lives.values(), ({ store }) => store!)
-    const endMs = systemClock.monotonicMs() + STEP_MS_MAX
-    while (stores.some(({ publishedRevision }) => publishedRevision < revision)) {
-      assert.ok(systemClock.monotonicMs() < endMs, 'Every broker publishes')
-      await systemTimers.sleep(LOOK_MS)
-    }
+    const isPublished = () => stores.every(({ publishedRevision }) => publishedRevision >= revision)
+    await waitUntil('every broker to publish', isPublished, { timeoutMs: STEP_MS_MAX, intervalMs: LOOK_MS })
     return `published by all after ${(systemClock.monotonicMs() - startMs).toFixed(0)} ms`
   }
 }

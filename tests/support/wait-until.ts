@@ -1,0 +1,32 @@
+/** The one way for a test with real time to wait for a condition: it polls until a timeout. */
+import { systemClock, systemTimers } from '@ottla/base/time'
+
+/** A guard against a hang, not a measurement. */
+const TIMEOUT_MS = 60_000
+const INTERVAL_MS = 50
+
+/** The state, or a sentence that says what is there instead. */
+export type Looked<T> = { readonly found: T } | { readonly missing: string }
+
+export interface WaitOptions {
+  readonly timeoutMs?: number | undefined
+  /** Between two checks. */
+  readonly intervalMs?: number
+}
+
+/** Resolves when `check` returns true, or with what it has found. Rejects after the timeout, or with an error of `check`. */
+export async function waitUntil<T = void>(
+  what: string,
+  check: () => boolean | Looked<T> | Promise<boolean | Looked<T>>,
+  { timeoutMs = TIMEOUT_MS, intervalMs = INTERVAL_MS }: WaitOptions = {},
+): Promise<T> {
+  const deadlineMs = systemClock.monotonicMs() + timeoutMs
+  for (;;) {
+    const result = await check()
+    if (result === true) return undefined as T
+    if (result !== false && 'found' in result) return result.found
+    if (systemClock.monotonicMs() > deadlineMs)
+      throw new Error(`Timed out after ${timeoutMs} ms waiting for ${what}${result ? `: ${result.missing}` : ''}`)
+    await systemTimers.sleep(intervalMs)
+  }
+}
