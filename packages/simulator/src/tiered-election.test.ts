@@ -256,3 +256,20 @@ test('a replica that joins the ISR of a stale leader compares its own log when i
   await time.until(stopped)
   assert.deepEqual(await w.read(), [...numbers(9), 'value'])
 })
+
+test('the comparison times out, also if a truncation ends while the first read of the manifest hangs', async () => {
+  await using w = await tieredFixture({ replicas: [1, 2] })
+  const { cluster } = w
+  const { time } = cluster
+  await w.put(2)
+  cluster.objects.latencyMs.get = 25_000
+  await cluster.stopBroker(1)
+  await time.run(100)
+  const partition = w.held(2)
+  // As at the end of a truncation that began before the election.
+  partition.remote!.comparison.elected()
+  assert.equal(partition.isEndUnknown, true)
+  await time.run(5100)
+  assert.equal(partition.isEndUnknown, false)
+  cluster.objects.latencyMs.get = 0
+})

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
 import type { PartitionImage } from '@ottla/metadata'
+import { RemoteLogError } from '@ottla/storage'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
@@ -25,21 +26,27 @@ async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>)
 }
 
 // A broker whose watch was compacted gets many changes in one image. The mocks leave out the images in between.
-test('a former leader that has missed the epoch of another one', async (t) => {
-  await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
-  const { cluster } = w
-  await cluster.stopBroker(3)
-  await cluster.startBroker(3)
-  await w.put(2)
-  await cluster.time.untilTrue(() => w.state().isr.length === 2)
-  await cluster.time.run(3000)
-  const partition = w.held(2)
-  const update = partition.update.bind(partition)
-  t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
-  await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
-  await electStaleReplica(w)
-  assert.deepEqual(await w.read(), numbers(9))
-})
+for (const hasRead of [false, true]) {
+  test(`a former leader that has missed the epoch of another one${hasRead ? ', but has read its manifest' : ''}`, async (t) => {
+    await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
+    const { cluster } = w
+    await cluster.stopBroker(3)
+    await cluster.startBroker(3)
+    await w.put(2)
+    await cluster.time.untilTrue(() => w.state().isr.length === 2)
+    await cluster.time.run(3000)
+    const partition = w.held(2)
+    const update = partition.update.bind(partition)
+    t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
+    await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+    await electStaleReplica(w, async () => {
+      // A leader verifies its manifest every ten minutes.
+      if (hasRead) await cluster.time.run(610_000)
+      assert.equal(partition.isBehindCopy, hasRead)
+    })
+    assert.deepEqual(await w.read(), numbers(9))
+  })
+}
 
 test('a replica that learns of tiering and of its election at once', async (t) => {
   await using w = await tieredFixture({ replicas: [3, 2], configs: { 'remote.storage.enable': 'false' } })
@@ -81,5 +88,41 @@ test('the only replica, from a backup without records', async () => {
   restoreMetadata()
   cluster.objects.latencyMs.get = 2000
   await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+  assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
+})
+
+test('a former leader that has never taken over the manifest, and read it before the uploads of another one', async (t) => {
+  await using w = await tieredFixture({
+    replicas: [3, 2],
+    settings: SETTINGS,
+    configs: { 'local.retention.bytes': '1000000' },
+  })
+  const { cluster } = w
+  const { time, objects } = cluster
+  await w.put(2)
+  await time.run(3000)
+  const partition = w.held(2)
+  const remote = partition.remote as unknown as { segments(): Promise<unknown> }
+  const failReads = () => t.mock.method(remote, 'segments', () => Promise.reject(new RemoteLogError('Unavailable')))
+  let reads = failReads()
+  await cluster.stopBroker(3)
+  await cluster.startBroker(3)
+  await time.untilTrue(() => w.state().isr.length === 2)
+  const update = partition.update.bind(partition)
+  t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
+  await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await time.run(10_000)
+  reads.mock.restore()
+  await time.untilTrue(() => partition.isBehindCopy)
+  reads = failReads()
+  await w.put(8)
+  await time.run(5000)
+  await cluster.stopBroker(3)
+  const { leaderEpoch } = partition
+  void electLeaders(w.client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  await time.untilTrue(() => partition.leaderEpoch > leaderEpoch)
+  objects.latencyMs.get = 1000
+  reads.mock.restore()
+  assert.equal(partition.isEndUnknown, true)
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })

@@ -269,10 +269,11 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs rise')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
     // After a compacted watch, an image skips epochs, in which another broker may have led and uploaded.
-    const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1 && !this.isBehindCopy
+    const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
+    const wasBehindCopy = this.isBehindCopy
     this.#image = image
     if (isNewEpoch) {
-      if (hasSkipped && this.isTiered && this.#mayLackCommitted) this.#endLeaderRole()
+      if (hasSkipped && this.isTiered && this.#mayLackCommitted) this.#doubtAfterSkip(wasBehindCopy)
       this.#takeRole()
       if (this.isLeader) this.remote?.comparison.compareSoon()
       this.waiters.wake()
@@ -300,6 +301,16 @@ export class Partition implements FollowedPartition, TieredPartition {
       this.#leader = this.#newLeader()
     } else this.#leader.beginTerm(this.#image)
     this.#leader.advance()
+  }
+
+  /**
+   * Skipped epochs count as an election. But restored metadata may have repeated an epoch of the manifest: until the takeover, only the
+   * log's end at the first election distinguishes this leader's records from the uploaded ones.
+   */
+  #doubtAfterSkip(wasBehindCopy: boolean): void {
+    const comparison = this.remote?.comparison
+    if (!wasBehindCopy || comparison?.awaitsTakeover !== true) this.#endLeaderRole()
+    else if (comparison.isVerified) comparison.doubt()
   }
 
   #endLeaderRole(): void {

@@ -59,6 +59,10 @@ export class LogComparison implements LogDoubt {
     return this.#state === 'verified'
   }
 
+  get awaitsTakeover(): boolean {
+    return this.#elected !== null
+  }
+
   doubt(): void {
     this.#dueSinceMs = this.#parts.clock.monotonicMs()
     this.#state = 'unverified'
@@ -76,7 +80,7 @@ export class LogComparison implements LogDoubt {
     if (this.#state !== 'verified') this.#parts.runSoon(this.#partition)
   }
 
-  /** The leader is about to read the manifest. */
+  /** The leader needs the manifest. A read may be in flight already. */
   attempt(): void {
     this.#firstAttemptMs ??= this.#parts.clock.monotonicMs()
   }

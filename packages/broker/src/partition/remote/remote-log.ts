@@ -147,6 +147,7 @@ export class RemoteLog implements RemoteRecords {
   } = {}): Promise<readonly RemoteSegment[]> {
     const { leaderEpoch, isLeader } = this.partition
     const view = this.#view
+    if (isLeader) this.comparison.attempt()
     if (isLeader && this.#loading?.leaderEpoch === leaderEpoch) return (await this.#loading.view).segments
     const isFresh = isLeader || (view !== null && this.parts.clock.monotonicMs() - view.readMs <= ageMsMax)
     if (view?.leaderEpoch === leaderEpoch && isFresh) return view.segments
@@ -184,7 +185,6 @@ export class RemoteLog implements RemoteRecords {
 
   /** The new leader writes its epoch into the manifest, which ends all writes of earlier ones. */
   async #takeOver(leaderEpoch: number): Promise<View> {
-    this.comparison.attempt()
     const view = await this.#reconcile(await this.#find(), leaderEpoch)
     try {
       if (view.version !== null || view.segments.length > 0) await this.update((all) => all)

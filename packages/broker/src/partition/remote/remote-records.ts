@@ -101,6 +101,8 @@ export interface LogDoubt {
   readonly isRecent: boolean
   /** Whether the log is known to have all records of the manifest. */
   readonly isVerified: boolean
+  /** Whether this replica has not taken over the manifest since its election. */
+  readonly awaitsTakeover: boolean
   /** The log may lack committed records. */
   doubt(): void
   /** This replica has become the leader, or its log was truncated after that. */
