@@ -50,9 +50,21 @@ const threadModules: Rolldown.Plugin = {
       return { code: code.replaceAll(THREAD_MODULE, "new URL('./$1.cjs', import.meta.url)"), map: null }
     },
   },
+  // A module without exports runs at its top level, so a file that imported it would run it in the wrong thread or process.
+  generateBundle(_options, bundle) {
+    const chunks = Object.values(bundle).filter((file) => file.type === 'chunk')
+    const runs = (id: string): boolean =>
+      !Object.values(COMMAND).includes(id) && !/^export /m.test(readFileSync(id, 'utf8'))
+    const started = chunks.filter(({ isEntry, facadeModuleId }) => isEntry && runs(facadeModuleId!))
+    for (const { fileName, imports } of chunks) {
+      const run = started.find((entry) => imports.includes(entry.fileName))
+      if (run !== undefined) throw new Error(`${fileName} imports ${run.fileName}, which starts a thread or process`)
+    }
+  },
 }
 
 const ENTRY_IMPORT = /^(import|export) \{([^}]*)\} from '(@ottla\/[^']+)'$/gm
+const LAZY_ENTRY_IMPORT = /(const \{([^}]*)\} = await import\()'(@ottla\/[^']+)'/g
 const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
 
 /**
@@ -62,14 +74,17 @@ const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
 const directImports: Rolldown.Plugin = {
   name: 'direct-imports',
   transform: {
-    filter: { code: /from '@ottla\// },
+    filter: { code: /'@ottla\// },
     handler: (code) => ({
-      code: code.replaceAll(ENTRY_IMPORT, (statement, keyword: string, list: string, specifier: string) => {
-        const entry = fileURLToPath(import.meta.resolve(specifier))
-        if (basename(entry) !== 'index.ts') return statement
-        const values = namesOf(list).filter((name) => !name.startsWith('type '))
-        return values.map((name) => `${keyword} { ${name} } from ${JSON.stringify(sourceOf(name, entry))}`).join('\n')
-      }),
+      code: code
+        .replaceAll(ENTRY_IMPORT, (_statement, keyword: string, list: string, specifier: string) => {
+          const values = namesOf(list).filter((name) => !name.startsWith('type '))
+          return values.map((name) => `${keyword} { ${name} } from ${sourceOf(name, specifier)}`).join('\n')
+        })
+        .replaceAll(LAZY_ENTRY_IMPORT, (call, start: string, list: string, specifier: string) => {
+          const [source, ...others] = new Set(namesOf(list).map((name) => sourceOf(name, specifier)))
+          return others.length === 0 ? start + source : call
+        }),
       map: null,
     }),
   },
@@ -79,12 +94,13 @@ function namesOf(list: string): string[] {
   return list.split(',').flatMap((name) => name.trim() || [])
 }
 
-/** The file from which the entry point re-exports a name, which may have an alias. */
-function sourceOf(name: string, entry: string): string {
-  const exports = [...readFileSync(entry, 'utf8').matchAll(RE_EXPORT)]
-  const named = exports.find(([, list]) => list !== undefined && namesOf(list).includes(name.split(' ')[0]!))
+/** The file from which the entry point re-exports a name, which may have an alias, as a string literal. */
+function sourceOf(name: string, specifier: string): string {
+  const entry = fileURLToPath(import.meta.resolve(specifier))
+  const exports = basename(entry) === 'index.ts' ? [...readFileSync(entry, 'utf8').matchAll(RE_EXPORT)] : []
+  const named = exports.find(([, list]) => list !== undefined && namesOf(list).includes(name.split(/[ :]/)[0]!))
   const found = named ?? exports.find(([, list]) => list === undefined)
-  return found === undefined ? entry : join(dirname(entry), found[2]!)
+  return JSON.stringify(found === undefined ? entry : join(dirname(entry), found[2]!))
 }
 
 /** These modules of Node take long to load, and a client needs none of them. Node 22 also warns of the first. */

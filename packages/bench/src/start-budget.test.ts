@@ -44,7 +44,7 @@ test('the cost of a broker’s start is listed by module, and stays within its m
   const names = budget.modules.map(({ name }) => name)
   for (const name of [
     'node:worker_threads',
-    'broker/metadata/store/shared/threaded-store.ts',
+    'metadata/store/thread/threaded-store.ts',
     'protocol/codec.ts',
     'broker/broker.ts',
   ]) {

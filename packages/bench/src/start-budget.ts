@@ -13,7 +13,7 @@ import { sourceFile } from './paths.ts'
 import { numberText, renderTable } from './report.ts'
 
 export interface ModuleCost {
-  /** The name in the report: `broker/log/segment.ts`, `node:sqlite`, or `Broker.start` for the start itself. */
+  /** The name in the report: `storage/segment/segment.ts`, `node:sqlite`, or `Broker.start` for the start itself. */
   readonly name: string
   readonly ms: number
   /** Growth of the process. Memory grows in pages and in steps of the heap, so small values mean little. */
@@ -76,7 +76,7 @@ export function loadOrder(imports: readonly Import[]): string[] {
   return [...order]
 }
 
-/** The folder under which a module is counted: `broker/log`, `node:`, `packages`. */
+/** The folder under which a module is counted: `storage/segment`, `node:`, `packages`. */
 export function folderOf(name: string): string {
   if (name.startsWith('node:')) return 'node:'
   const slash = name.lastIndexOf('/')
