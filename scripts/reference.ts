@@ -1,5 +1,6 @@
 /**
- * Writes the reference of the package, docs/reference/api/, from the declarations that its entry points export, and their comments:
+ * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their comments, and the pages of
+ * settings, metrics, commands and HTTP routes from the tables that the code uses:
  *
  *     npm run reference
  *
@@ -9,8 +10,12 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { commandsPage } from './reference-commands.ts'
 import { type Entry, EntryWriter } from './reference-entries.ts'
 import { Declarations, type Export } from './reference-exports.ts'
+import { httpPage } from './reference-http.ts'
+import { metricsPage } from './reference-metrics.ts'
+import { settingsPage } from './reference-settings.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
 
 const FOLDER = 'docs/reference/api'
@@ -142,15 +147,25 @@ export function referenceOf(units: readonly SourceUnit[]): Reference {
   return { pages, findings: entries.flatMap(({ entry }) => entry.findings) }
 }
 
+/** The text of each generated page, by its path. */
+async function allPages(api: Reference): Promise<Map<string, string>> {
+  return new Map([
+    ...Array.from(api.pages, ([file, text]) => [`${FOLDER}/${file}`, text] as const),
+    ['docs/reference/settings.md', settingsPage()],
+    ['docs/reference/metrics.md', await metricsPage()],
+    ['docs/reference/commands.md', commandsPage()],
+    ['docs/reference/http-api.md', httpPage()],
+  ])
+}
+
 /** What is wrong with the pages that are there. */
-export function referenceFindings(units: readonly SourceUnit[], root: string): Finding[] {
-  const { pages, findings } = referenceOf(units)
-  const stale = [...pages].filter(([file, text]) => {
-    const path = join(root, FOLDER, file)
-    return !existsSync(path) || readFileSync(path, 'utf8') !== text
-  })
-  const message = 'is not what the types say: run npm run reference'
-  return [...findings, ...stale.map(([file]) => ({ path: `${FOLDER}/${file}`, line: 1, rule: 'reference', message }))]
+export async function referenceFindings(units: readonly SourceUnit[], root: string): Promise<Finding[]> {
+  const api = referenceOf(units)
+  const stale = [...(await allPages(api))].filter(
+    ([path, text]) => !existsSync(join(root, path)) || readFileSync(join(root, path), 'utf8') !== text,
+  )
+  const message = 'is out of date: run npm run reference'
+  return [...api.findings, ...stale.map(([path]) => ({ path, line: 1, rule: 'reference', message }))]
 }
 
 function pageFor({ unit }: Export): Page {
@@ -183,12 +198,12 @@ ${rows.join('\n')}
 `
 }
 
-function main(root: string): void {
+async function main(root: string): Promise<void> {
   const folder = join(root, FOLDER)
-  const { pages } = referenceOf(readProject(root))
+  const api = referenceOf(readProject(root))
   mkdirSync(folder, { recursive: true })
-  for (const file of readdirSync(folder)) if (!pages.has(file)) rmSync(join(folder, file))
-  for (const [file, text] of pages) writeFileSync(join(folder, file), text)
+  for (const file of readdirSync(folder)) if (!api.pages.has(file)) rmSync(join(folder, file))
+  for (const [path, text] of await allPages(api)) writeFileSync(join(root, path), text)
 }
 
-if (import.meta.main) main(dirname(dirname(fileURLToPath(import.meta.url))))
+if (import.meta.main) await main(dirname(dirname(fileURLToPath(import.meta.url))))

@@ -23,12 +23,12 @@ export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
   )
 }
 
-function main(root: string): number {
+async function main(root: string): Promise<number> {
   const units = readProject(root)
-  const findings = [...tidyFindings(units), ...referenceFindings(units, root)]
+  const findings = [...tidyFindings(units), ...(await referenceFindings(units, root))]
   if (findings.length === 0) console.log(sizeReport(units).text)
   for (const { path, line, rule, message } of findings) console.error(`${path}:${line}: ${rule}: ${message}`)
   return findings.length === 0 ? 0 : 1
 }
 
-if (import.meta.main) process.exitCode = main(dirname(dirname(fileURLToPath(import.meta.url))))
+if (import.meta.main) process.exitCode = await main(dirname(dirname(fileURLToPath(import.meta.url))))

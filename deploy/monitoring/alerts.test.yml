@@ -95,9 +95,9 @@ tests:
   - name: a program that cannot log in is told, and a few wrong passwords are not
     interval: 15s
     input_series:
-      - { series: 'ottla_logins_total{instance="a",outcome="refused"}', values: '0+5x60' }
-      - { series: 'ottla_logins_total{instance="a",outcome="accepted"}', values: '0+50x60' }
-      - { series: 'ottla_logins_total{instance="b",outcome="refused"}', values: '0x20 3 3 3 9x40' }
+      - { series: 'ottla_authentications_total{instance="a",outcome="refused"}', values: '0+5x60' }
+      - { series: 'ottla_authentications_total{instance="a",outcome="accepted"}', values: '0+50x60' }
+      - { series: 'ottla_authentications_total{instance="b",outcome="refused"}', values: '0x20 3 3 3 9x40' }
     alert_rule_test:
       - eval_time: 12m
         alertname: OttlaLoginsRefused

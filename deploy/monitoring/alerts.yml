@@ -113,7 +113,7 @@ groups:
           summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} late"
           action: Start more members, or find out why they are slow.
       - alert: OttlaLoginsRefused
-        expr: increase(ottla_logins_total{outcome="refused"}[5m]) > 20
+        expr: increase(ottla_authentications_total{outcome="refused"}[5m]) > 20
         for: 5m
         labels: { severity: ticket }
         annotations:

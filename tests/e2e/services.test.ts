@@ -118,7 +118,7 @@ test("it runs alone too, and callers do not get the identity of the command's ow
 
 test('the console runs alone', async () => {
   writeFileSync(directory.of('console.properties'), 'console.read.only=true\n')
-  await using alone = await serve(OTTLA, 'console', '--config', directory.of('console.properties'))
+  await using alone = await serve(OTTLA, 'console', '--config-file', directory.of('console.properties'))
   const { user, topics, readOnly } = JSON.parse((await get(`${alone.url}/api/v1/cluster`, ALICE)).text)
   assert.deepEqual({ user, topics, readOnly }, { user: 'alice', topics: 1, readOnly: true })
   assert.match((await get(alone.url, ALICE)).text, /^<!doctype html>/)

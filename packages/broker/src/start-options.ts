@@ -107,7 +107,7 @@ export interface BrokerPorts {
   readonly probes?: Probes | undefined
 }
 
-const DEFAULTS = {
+export const DEFAULTS = {
   listeners: 'PLAINTEXT://127.0.0.1:9092',
   'log.dirs': './data',
 }

@@ -22,7 +22,7 @@ const OAUTH = 'OAUTHBEARER'
 export const CLIENT_SETTINGS_HELP = `Client settings (-X NAME=VALUE):
   ${Object.keys(SETTINGS).join('\n  ')}
   --command-config FILE reads them from a file, together with security.protocol,
-  ssl.* and sasl.*, which only a file can have.`
+  ssl.* and sasl.*, which can only be set in a file.`
 
 function milliseconds(text: string): number {
   return parseWhole(text, { min: 1, max: TIMEOUT_MS_MAX })

@@ -43,18 +43,23 @@ export function handingDown(command: Command): Command {
 }
 
 function brokerOptions(): Option[] {
-  const bootstrap = new Option(
-    '-b, --bootstrap <host:port,...>',
-    'brokers to connect to first, or @NAME for a named cluster',
-  )
+  const bootstrap = new Option('-b, --bootstrap <host:port,...>', 'bootstrap brokers, or @NAME for a named cluster')
     .env('OTTLA_BOOTSTRAP')
     .default('127.0.0.1:9092')
   const client = new Option('-X, --client <name=value>', 'client setting; may be repeated').argParser(collect)
   const file = new Option(
     '--command-config <file>',
-    "a file with settings of Kafka's clients, for example for TLS (see docs/operate/security.md)",
+    'Kafka client properties file, for example for TLS (see docs/operate/security.md)',
   ).env('OTTLA_COMMAND_CONFIG')
   return [bootstrap, client, file]
+}
+
+/** Adds `--set`, and `--config` as its alias, which Kafka's tools use. The values of both are in `options.set`, in their order. */
+export function takingSettings(command: Command, description: string): Command {
+  return command
+    .option('-s, --set <name=value>', `${description}; may be repeated`, collect)
+    .option('-c, --config <name=value>', 'alias of --set')
+    .on('option:config', (value) => command.setOptionValue('set', collect(value, command.getOptionValue('set'))))
 }
 
 export function collect(value: string, previous: readonly string[] | undefined): string[] {

@@ -3,24 +3,24 @@ import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 
 const HELP = `
-Without --host an entry counts for every address. An address may be a range, for example 10.0.0.0/8.
+Without --host an ACL applies to every address. An address may be a CIDR range, for example 10.0.0.0/8.
 Operations: all, read, write, create, delete, alter, describe, clusterAction, describeConfigs, alterConfigs, idempotentWrite.
 To write to a topic: --topic NAME --allow write. To read it as a group: --topic NAME --group GROUP --allow read.`
 
 export function addAcl(program: Command, run: Runner): void {
-  const acl = brokerGroup(program, 'acl', 'show and change who may do what')
+  const acl = brokerGroup(program, 'acl', 'list, add and remove access control lists (ACLs)')
   const load = () => import('./commands/acl.ts')
-  resources(brokerCommand(acl, 'list', 'show access control lists'))
-    .argument('[principal]', 'only entries for this principal, for example User:alice')
+  resources(brokerCommand(acl, 'list', 'list ACLs'))
+    .argument('[principal]', 'only ACLs of this principal, for example User:alice')
     .option('--json', 'print JSON')
     .action((principal, options) => run(async (context) => (await load()).list(context, principal, options)))
-  rights(resources(brokerCommand(acl, 'add', 'allow or deny a principal something')))
-    .argument('<principal>', 'for example User:alice; User:* is everybody')
+  permissions(resources(brokerCommand(acl, 'add', 'add ACLs that allow or deny operations to a principal')))
+    .argument('<principal>', 'for example User:alice; User:* matches all users')
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action((principal, options) => run(async (context) => (await load()).add(context, principal, options)))
-  rights(
-    resources(brokerCommand(acl, 'remove', 'remove all entries of a principal, or those with the given properties')),
+  permissions(
+    resources(brokerCommand(acl, 'remove', 'remove all ACLs of a principal, or those that match the options')),
   )
     .argument('<principal>', 'for example User:alice')
     .option('--dry-run', 'show what would be removed, and remove nothing')
@@ -34,12 +34,12 @@ function resources(command: Command): Command {
     .option('-g, --group <name>', 'consumer group, or * for all groups; may be repeated', collect)
     .option('--transactional-id <id>', 'transactional id, or * for all; may be repeated', collect)
     .option('--cluster', 'the cluster')
-    .option('--prefix', 'the names are the beginnings of names')
+    .option('--prefix', 'treat the names as prefixes')
 }
 
-function rights(command: Command): Command {
+function permissions(command: Command): Command {
   return command
     .option('--allow <operation,...>', 'operations that are allowed')
-    .option('--deny <operation,...>', 'operations that are denied, whatever else is allowed')
-    .option('--host <address>', 'address or range of addresses')
+    .option('--deny <operation,...>', 'operations that are denied; takes precedence over --allow')
+    .option('--host <address>', 'IP address or CIDR range')
 }

@@ -1,16 +1,24 @@
 /** Owns the command `ottla bucket` in the tree of commands. program.ts has the others. */
 import type { Command } from 'commander'
-import { brokerCommand, brokerGroup, collect, PARTITIONS_MAX, type Runner, wholeUpTo } from './command-options.ts'
+import {
+  brokerCommand,
+  brokerGroup,
+  collect,
+  PARTITIONS_MAX,
+  type Runner,
+  takingSettings,
+  wholeUpTo,
+} from './command-options.ts'
 
 const REPLICAS_MAX = 32_767
 
 const STORE_HELP = `
-STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials come from where
-AWS's tools look for them. See docs/operate/disaster-recovery.md.`
+STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials are read from the
+same places as by AWS's tools. See docs/operate/disaster-recovery.md.`
 
 const VERIFY_HELP = `
 Reports missing and corrupt objects, gaps, and manifests that are lost or outdated, with their offsets and the remedy. Fails if
-there are any, or if something could not be read. Quarantined objects are listed, but are no failure. Brokers may run meanwhile.`
+there are any, or if something could not be read. Quarantined objects are listed, but do not fail the command. Brokers may keep running.`
 
 const REBUILD_HELP = `
 Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Run it before you start brokers
@@ -18,8 +26,8 @@ that have lost their logs. A running leader reads the new manifest within ten mi
 
 const ATTACH_HELP = `
 STORE is that of the new cluster. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
-settings and offsets. The old objects are only read. After an interruption, run the same command again: it continues.
-A topic of a release that stored no names needs: --topic ID --as NAME --partitions N, and its settings as --config.`
+settings and offsets. The old objects are only read. After an interruption, run the same command again to resume.
+A topic from version 0.1.0, which stored no names, needs: --topic ID --as NAME --partitions N, and its settings as --config.`
 
 const RESTORE_HELP = `
 KEY is from "ottla bucket quarantine"; several must be of one partition. The new topic has one partition and unlimited retention,
@@ -56,7 +64,7 @@ export function addBucket(program: Command, run: Runner): void {
     .action((store, keys, options) =>
       run(async (context) => (await attachment()).restore(context, { store, keys }, options)),
     )
-  creating(selecting(brokerCommand(bucket, 'attach <store>', 'give this cluster the topics of a lost one')))
+  creating(selecting(brokerCommand(bucket, 'attach <store>', 'recover the topics of a lost cluster into this one')))
     .option('--from <store>', 'the object store of the lost cluster, if it is not STORE')
     .option('--as <name>', 'with one --topic: its name in this cluster')
     .option('--partitions <count>', 'with one --topic: its number of partitions', wholeUpTo(PARTITIONS_MAX, 1))
@@ -73,13 +81,8 @@ function selecting(command: Command): Command {
 }
 
 function creating(command: Command): Command {
-  return command
+  return takingSettings(command, 'setting of the new topics, which overrides the stored one')
     .option('--replication-factor <count>', 'replicas of each partition', wholeUpTo(REPLICAS_MAX, 1))
-    .option(
-      '--config <name=value>',
-      'a setting of the new topics, in place of the stored one; may be repeated',
-      collect,
-    )
     .option('--skip-lost', 'accept the loss of offsets that no object has: consumers skip them')
     .option('--dry-run', 'only check, and show what would be copied')
 }

@@ -8,19 +8,16 @@ import {
   collect,
   handingDown,
   type Runner,
+  takingSettings,
   wholeUpTo,
 } from './command-options.ts'
 import { LISTS } from './top/readings.ts'
 
 export function addTop(program: Command, run: Runner): void {
-  brokerCommand(
-    program,
-    'top',
-    'show what moves in the cluster, what is wrong, and which groups are behind, live on a terminal',
-  )
+  brokerCommand(program, 'top', 'show the throughput, problems and consumer lag of the cluster, live on a terminal')
     .addArgument(new Argument('[page]', 'the first page').choices(LISTS).default('overview'))
-    .option('--once', 'print the page as a table and end; this is the default without a terminal')
-    .option('--json', 'print the page as JSON and end')
+    .option('--once', 'print the page as a table and exit; this is the default without a terminal')
+    .option('--json', 'print the page as JSON and exit')
     .action((page, options) => run(async (context) => (await import('./commands/top.ts')).top(context, page, options)))
 }
 
@@ -50,7 +47,7 @@ function addClusterChanges(cluster: Command, run: Runner): void {
     .option('--execute', 'start the reassignments; ottla cluster moves shows their progress')
     .option(
       '--throttle <rate>',
-      'limit for copying, for each broker, for example 50MB; the command then waits for all moves, and removes the limit',
+      'replication throttle per broker, for example 50MB; the command waits for all reassignments, then removes it',
       parseRate,
     )
     .option('--json', 'print JSON')
@@ -63,7 +60,7 @@ function addClusterChanges(cluster: Command, run: Runner): void {
     .option('--cancel', 'cancel all these reassignments, and remove the throttle that was set for them')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await loadReassign()).moves(context, options)))
-  brokerCommand(cluster, 'elect-leaders', 'make the preferred replica of each partition its leader again')
+  brokerCommand(cluster, 'elect-leaders', 'run a preferred leader election')
     .option(
       '-t, --topic <topic[:partitions]>',
       'topic, or some of its partitions: orders or orders:0,2-4; may be repeated',
@@ -71,7 +68,7 @@ function addClusterChanges(cluster: Command, run: Runner): void {
     )
     .option(
       '--unclean',
-      'for partitions without a leader, elect the live replica that has the most; acknowledged records may be lost',
+      'for partitions without a leader, elect the live replica with the most complete log; acknowledged records may be lost',
     )
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).elect(context, options)))
@@ -91,9 +88,8 @@ export function addBroker(program: Command, run: Runner): void {
     .option('--all', 'include settings that have their default')
     .option('--json', 'print JSON')
     .action((broker, options) => run(async (context) => (await load()).describe(context, broker, options)))
-  brokerCommand(broker, 'alter', 'change settings of a running broker')
+  takingSettings(brokerCommand(broker, 'alter', 'change settings of a running broker'), 'broker setting')
     .argument('[broker]', 'broker id (default: change the settings for all brokers)', id)
-    .option('-s, --set <name=value>', 'set a setting; may be repeated', collect)
     .option('-u, --unset <name>', 'reset a setting to its default; may be repeated', collect)
     .action((broker, options) => run(async (context) => (await load()).alter(context, broker, options)))
   brokerCommand(broker, 'disks', 'show the log directories, their free space and their replicas')
@@ -103,7 +99,7 @@ export function addBroker(program: Command, run: Runner): void {
     ])
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).disks(context, brokers, options)))
-  brokerCommand(broker, 'unregister', 'remove the registration of a broker that will not come back')
+  brokerCommand(broker, 'unregister', 'unregister a broker that is permanently gone')
     .argument('<broker>', 'broker id', id)
     .action((broker, options) => run(async (context) => (await load()).unregister(context, broker, options)))
 }
@@ -112,16 +108,16 @@ function moving(command: Command): Command {
   return command
     .option(
       '--execute',
-      'move the replicas; if you interrupt the command, moves that have started continue in the cluster',
+      'move the replicas; if you interrupt the command, reassignments in progress continue in the cluster',
     )
     .option(
       '--throttle <rate>',
-      'limit for copying, for each broker: bytes per second, or for example 50MB or 20MiB',
+      'replication throttle per broker: bytes per second, or for example 50MB or 20MiB',
       parseRate,
     )
     .option('--json', 'print the plan as JSON')
     .addHelpText(
       'after',
-      '\nThe throttle is removed when all moves have ended. If you interrupt the command, it stays until you run the command again.\nTopics that throttle all replicas (*) keep this setting.',
+      '\nThe throttle is removed when all reassignments are complete. If you interrupt the command, it remains until you run the command again.\nTopics that throttle all replicas (*) keep this setting.',
     )
 }

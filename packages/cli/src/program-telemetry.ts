@@ -3,9 +3,9 @@ import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 
 const HELP = `
-Clients push the metrics that all subscriptions for them name together, at the shortest of their intervals. Brokers show them at /metrics.
-PATTERN is a regular expression for the whole value. Clients can be chosen by client_id, client_instance_id, client_software_name,
-client_software_version, client_source_address and client_source_port. Without --match all clients are meant.`
+A client pushes the metrics of all subscriptions that match it, at the shortest of their intervals. Brokers expose them at /metrics.
+PATTERN is a regular expression for the whole value. Clients can be matched by client_id, client_instance_id, client_software_name,
+client_software_version, client_source_address and client_source_port. Without --match all clients match.`
 
 export function addTelemetry(program: Command, run: Runner): void {
   const telemetry = brokerGroup(program, 'telemetry', 'choose the metrics that clients push to the brokers')
@@ -13,10 +13,10 @@ export function addTelemetry(program: Command, run: Runner): void {
   brokerCommand(telemetry, 'list', 'show the subscriptions')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
-  brokerCommand(telemetry, 'set <name>', 'create a subscription, or change what is given of it')
-    .option('--metrics <prefixes>', 'beginnings of names, separated by commas, or "*" for all metrics')
-    .option('--interval <duration>', 'how often clients push, as PT30S, up to PT1H (default: PT5M)')
-    .option('--match <key=pattern>', 'only clients like this; may be repeated, and all must match', collect)
+  brokerCommand(telemetry, 'set <name>', 'create or update a subscription')
+    .option('--metrics <prefixes>', 'prefixes of metric names, separated by commas, or "*" for all metrics')
+    .option('--interval <duration>', 'push interval, for example PT30S, up to PT1H (default: PT5M)')
+    .option('--match <key=pattern>', 'only matching clients; may be repeated, and all must match', collect)
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action((name, options) => run(async (context) => (await load()).set(context, name, options)))

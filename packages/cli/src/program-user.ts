@@ -5,9 +5,9 @@ import { brokerCommand, brokerGroup, type Runner } from './command-options.ts'
 const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 
 export function addUser(program: Command, run: Runner): void {
-  const user = brokerGroup(program, 'user', 'show and change which users can log in with SCRAM')
+  const user = brokerGroup(program, 'user', 'list, set and remove SCRAM credentials')
   const load = () => import('./commands/user.ts')
-  const mechanism = () => new Option('-m, --mechanism <name>', 'how the user logs in').choices(MECHANISMS)
+  const mechanism = () => new Option('-m, --mechanism <name>', 'SCRAM mechanism').choices(MECHANISMS)
   brokerCommand(user, 'list', 'list the users')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))

@@ -14,6 +14,7 @@ import {
   PARTITIONS_MAX,
   type Runner,
   takingBrokerOptions,
+  takingSettings,
   wholeUpTo,
 } from './command-options.ts'
 import type { ClientSettings } from './context.ts'
@@ -104,14 +105,16 @@ function startElsewhere(): never {
 }
 
 function addServe(program: Command, run: Runner): void {
-  brokerCommand(
-    program,
-    'serve <service>',
-    'run a service, such as the console, without a broker and against any Kafka',
+  takingSettings(
+    brokerCommand(
+      program,
+      'serve <service>',
+      'run a service, such as the console, without a broker and against any Kafka',
+    ),
+    'setting of the service, which overrides the file',
   )
-    .option('--listen <host:port>', 'the address for HTTP; port 0 takes a free port', '127.0.0.1:8080')
-    .option('--config <file>', 'a properties file with settings of the service, such as console.token')
-    .option('--set <name=value>', 'a setting of the service; may be repeated; overrides the file', collect)
+    .option('--listen <host:port>', 'the HTTP address; port 0 selects a free port', '127.0.0.1:8080')
+    .option('--config-file <file>', 'a properties file with settings of the service, such as console.token')
     .action((name, options) =>
       run(async (context) => (await import('./commands/serve.ts')).serve(context, name, options)),
     )
@@ -120,7 +123,7 @@ function addServe(program: Command, run: Runner): void {
 function addTopic(program: Command, run: Runner): void {
   const topic = brokerGroup(program, 'topic', 'create, list, describe, alter and delete topics')
   const load = () => import('./commands/topic.ts')
-  brokerCommand(topic, 'create <name...>', 'create topics')
+  takingSettings(brokerCommand(topic, 'create <name...>', 'create topics'), 'topic setting')
     .option(
       '-p, --partitions <count>',
       "partitions of each topic (default: the broker's num.partitions)",
@@ -131,14 +134,13 @@ function addTopic(program: Command, run: Runner): void {
       "replicas of each partition (default: the brokers' default.replication.factor, or one on each machine, up to 3)",
       wholeUpTo(REPLICAS_MAX, 1),
     )
-    .option('-c, --config <name=value>', 'topic setting; may be repeated', collect)
     .option(
       '--like <host:port>',
-      'take the number of partitions and the settings from the topics of the same names on this other cluster',
+      'copy the partition count and the settings from the topics with the same names in that cluster',
     )
     .option(
       '--like-config <file>',
-      'client settings for that cluster, as --command-config has them for this one (default: neither TLS nor a login)',
+      'client properties file for that cluster, like --command-config (default: no TLS and no authentication)',
     )
     .option('--if-not-exists', 'do not fail if the topic already exists')
     .option('--json', 'print JSON')
@@ -146,29 +148,28 @@ function addTopic(program: Command, run: Runner): void {
   brokerCommand(topic, 'list', 'list topics')
     .option('--internal', 'include internal topics')
     .option('-m, --match <pattern>', 'only topics whose whole name matches this regular expression')
-    .option('--under-replicated', 'list partitions with a replica that is not in sync, instead of topics')
+    .option('--under-replicated', 'list under-replicated partitions, instead of topics')
     .option('--without-leader', 'list partitions without a leader, instead of topics')
-    .option(
-      '--under-min-isr',
-      'list partitions with fewer replicas in sync than min.insync.replicas, instead of topics',
-    )
+    .option('--under-min-isr', 'list partitions whose ISR is smaller than min.insync.replicas, instead of topics')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await import('./commands/topic-list.ts')).list(context, options)))
   brokerCommand(topic, 'describe <name...>', 'show partitions, leaders, offsets and settings')
     .option('--json', 'print JSON')
     .action((names, options) => run(async (context) => (await load()).describe(context, names, options)))
-  brokerCommand(topic, 'alter <name>', 'change settings of a topic, or its number of replicas')
-    .option('-s, --set <name=value>', 'set a setting; may be repeated', collect)
+  takingSettings(
+    brokerCommand(topic, 'alter <name>', 'change the settings or the replication factor of a topic'),
+    'topic setting',
+  )
     .option('-u, --unset <name>', 'reset a setting to its default; may be repeated', collect)
     .option(
       '-r, --replication-factor <count>',
-      'show how each partition gets this many replicas; --execute starts it',
+      'show the reassignment to this replication factor; --execute starts it',
       wholeUpTo(REPLICAS_MAX, 1),
     )
     .option('--execute', 'add and remove the replicas; ottla cluster moves shows the progress')
     .option(
       '--throttle <rate>',
-      'limit for copying, for each broker, for example 50MB; the command then waits for all moves, and removes the limit',
+      'replication throttle per broker, for example 50MB; the command waits for all reassignments, then removes it',
       parseRate,
     )
     .option('--json', 'with --replication-factor: print JSON')
@@ -198,7 +199,7 @@ function addTopic(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((names, options) => run(async (context) => (await loadOffsets()).offsets(context, names, options)))
   brokerCommand(topic, 'export <name...>', 'write topics as log segments for Apache Kafka, with their offsets')
-    .requiredOption('--to <directory>', 'gets a directory for each partition')
+    .requiredOption('--to <directory>', 'output directory, with a subdirectory for each partition')
     .action((names, options) =>
       run(async (context) => (await import('./commands/topic-export.ts')).exportTopics(context, names, options)),
     )
@@ -230,7 +231,7 @@ function addProduce(program: Command, run: Runner): void {
     .addOption(
       new Option(
         '-a, --acks <acks>',
-        'wait until a record is stored by all in-sync replicas (all), by the leader (1), or do not wait (0)',
+        'wait for the acknowledgement of all in-sync replicas (all), of the leader (1), or do not wait (0)',
       )
         .choices(['all', '1', '0'])
         .default('all'),
@@ -272,20 +273,16 @@ function addConsume(program: Command, run: Runner): void {
         'group protocol (default: consumer if the broker supports it, otherwise classic)',
       ).choices(['classic', 'consumer']),
     )
-    .option(
-      '--commit-every <ms>',
-      'time between two commits in ms (default: 5000)',
-      wholeUpTo(COMMIT_INTERVAL_MS_MAX, 1),
-    )
+    .option('--commit-every <ms>', 'commit interval in ms (default: 5000)', wholeUpTo(COMMIT_INTERVAL_MS_MAX, 1))
     .option('-F, --format <format>', 'format of a record, see below (default: %v\\n)')
     .option('--json', 'write one JSON object per line; bytes that are not UTF-8 are written as {"base64": "…"}')
     .addOption(
       new Option(
         '--isolation <level>',
-        'read_committed: leave out records of open and aborted transactions (default: read_uncommitted; --json then marks such records)',
+        'read_committed: skip records of open and aborted transactions (default: read_uncommitted; --json then marks such records)',
       ).choices(['read_uncommitted', 'read_committed']),
     )
-    .option('--rack <rack>', 'read from replicas in this rack, if replica.selector.class is set on the brokers')
+    .option('--rack <rack>', 'fetch from replicas in this rack, if replica.selector.class is set on the brokers')
     .addHelpText('after', `\nFormat:\n${FORMAT_HELP}`)
     .action((topics, options) =>
       run(async (context) =>
@@ -352,11 +349,11 @@ function addGroup(program: Command, run: Runner): void {
   brokerCommand(
     group,
     'export-offsets <group>',
-    'print committed offsets in the form that reset-offsets --from-file reads',
+    'print committed offsets in the format that reset-offsets --from-file reads',
   )
     .option(
       '--times',
-      'add the times of the next records, by which reset-offsets finds the places in a copy where records have other offsets',
+      'add the timestamps of the next records, which reset-offsets uses to translate offsets for a cluster where they differ',
     )
     .action((name, options) =>
       run(async (context) => (await import('./commands/group-offsets.ts')).exportOffsets(context, name, options)),
@@ -381,9 +378,10 @@ function addGroupSettings(group: Command, run: Runner): void {
   brokerCommand(group, 'settings <group>', 'show the settings of a group, and where each value comes from')
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).show(context, name, options)))
-  brokerCommand(group, 'alter <group>', 'change the settings of a group, also before its first member')
-    .option('-s, --set <name=value>', 'set a setting; may be repeated', collect)
-    .option('-c, --config <name=value>', 'the same as --set', collect)
+  takingSettings(
+    brokerCommand(group, 'alter <group>', 'change the settings of a group, also before its first member'),
+    'group setting',
+  )
     .option('-u, --unset <name>', 'restore the default of a setting; may be repeated', collect)
     .action((name, options) => run(async (context) => (await load()).alter(context, name, options)))
 }
@@ -392,7 +390,7 @@ function addTransaction(program: Command, run: Runner): void {
   const transaction = brokerGroup(
     program,
     'transaction',
-    'list and describe transactions; find and abort transactions that hang',
+    'list and describe transactions; find and abort hanging transactions',
   )
   const load = () => import('./commands/transaction.ts')
   const loadHanging = () => import('./commands/hanging-transactions.ts')
@@ -427,7 +425,7 @@ function addTransaction(program: Command, run: Runner): void {
   brokerCommand(
     transaction,
     'abort <topic:partition>',
-    'show a transaction that hangs in a partition; --execute aborts it there',
+    'show a hanging transaction of a partition; --execute aborts it',
   )
     .requiredOption(
       '--start-offset <offset>',
@@ -442,10 +440,10 @@ function addTransaction(program: Command, run: Runner): void {
 function addLog(program: Command, run: Runner): void {
   const offset = wholeUpTo(Number.MAX_SAFE_INTEGER, 0)
   const positive = wholeUpTo(Number.MAX_SAFE_INTEGER, 1)
-  const log = program.command('log').description('check and show the files of a data directory; needs no broker')
+  const log = program.command('log').description('verify and dump the files of a data directory; needs no broker')
   log
     .command('verify <path...>')
-    .description('check a data directory, a partition directory or a .log file; fails if something is damaged')
+    .description('verify a data directory, a partition directory or a .log file; fails if it finds corruption')
     .option('--deep', 'also decompress and read every record')
     .option('--json', 'print one JSON object per line')
     .action((paths, options) =>
@@ -453,7 +451,7 @@ function addLog(program: Command, run: Runner): void {
     )
   log
     .command('dump <path...>')
-    .description('show the contents of log files, or of all such files in a directory; fails if something is damaged')
+    .description('show the contents of log files, or of all such files in a directory; fails if it finds corruption')
     .option('--records', 'also show the records of each batch')
     .option('-o, --offset <offset>', 'in segments and indexes, start at this offset', offset)
     .option(

@@ -36,8 +36,13 @@ test('every synonym exists', () => {
   }
 })
 
-test('every topic key is documented, and a name outside of the tables is not', () => {
-  for (const name of TOPIC_KEYS.keys()) assert.ok(documentationOf('topic', { name, value: null }), name)
+test('every setting is documented or rejected, and a name outside of the tables is not', () => {
+  const brokerKeys = [...BROKER_KEYS.keys(), ...BROKER_DYNAMIC_ONLY_KEYS.keys()]
+  const accepted = brokerKeys.filter((name) => refusedBecause(name, 'x') === null)
+  const names = { broker: accepted, topic: TOPIC_KEYS.keys(), group: GROUP_RESOURCE_KEYS.keys() }
+  for (const [kind, all] of Object.entries(names)) {
+    for (const name of all) assert.ok(documentationOf(kind, { name, value: 'x' }), name)
+  }
   assert.equal(documentationOf('topic', { name: 'no.such.key', value: 'x' }), null)
   assert.equal(documentationOf('no kind', { name: 'listeners', value: 'x' }), null)
 })

@@ -3,7 +3,7 @@
  * with the reason. Settings on which an operator relies for security are refused, because ignoring them would allow access
  * without a warning.
  */
-import { BROKER_KEYS, TOPIC_KEYS } from './tables.ts'
+import { BROKER_KEYS, GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 
 export interface IgnoredKey {
   readonly key: string
@@ -15,35 +15,35 @@ export interface IgnoredKey {
 const THREADS = 'a broker is one event loop; a machine with more cores runs more brokers'
 const METADATA_LOG = 'cluster metadata is kept in the store that metadata.store names, not in a Raft log'
 const SASL = 'it belongs to a part of SASL that is not supported yet'
-const OPENSSL = 'OpenSSL does the work of TLS here, not Java'
-const REMOTE_METADATA = 'the object store also has the list of its segments'
+const OPENSSL = 'TLS is implemented by OpenSSL, not by Java'
+const REMOTE_METADATA = 'segment metadata is stored in the object store'
 const REMOTE_CLASSES = 'Java classes cannot run here: object.store names the object store'
-const REMOTE_CACHE = 'what is read from the object store is kept in memory for a while'
-const ONE_LOOP = 'remote.log.manager.copier.thread.pool.size is the number of partitions that are worked on at a time'
+const REMOTE_CACHE = 'reads from the object store are cached in memory'
+const ONE_LOOP = 'remote.log.manager.copier.thread.pool.size limits the number of concurrent tasks'
 const JVM_METRICS = 'metrics are served over HTTP, not by Java reporters'
-const PURGATORY = 'requests that have ended are removed at once, so there is nothing to purge'
+const PURGATORY = 'completed requests are removed immediately, so there is nothing to purge'
 const CHECKPOINTS = 'log.flush.offset.checkpoint.interval.ms is the interval of all checkpoints'
 const AT_ONCE = 'partitions are assigned as soon as the group changes'
-const NO_LIMIT = 'a start takes as long as it needs'
+const NO_LIMIT = 'startup has no timeout'
 
 const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/^num\.(network|io)\.threads$|^background\.threads$|^num\.replica\.alter\.log\.dirs\.threads$/, THREADS],
   [/^(group|share)\.coordinator\.(background\.)?threads$|^num\.recovery\.threads\.per\.data\.dir$/, THREADS],
-  [/^queued\.max\.requests$/, 'requests are admitted by their bytes: see queued.max.request.bytes'],
-  [/^socket\.(send|receive)\.buffer\.bytes$/, 'the operating system sizes the buffers of sockets'],
+  [/^queued\.max\.requests$/, 'requests are admitted by size: see queued.max.request.bytes'],
+  [/^socket\.(send|receive)\.buffer\.bytes$/, 'the operating system sizes the socket buffers'],
   [/\.purgatory\.purge\.interval\.requests$/, PURGATORY],
   [/^metadata\.(log|max)\.|^internal\.metadata\.|^controller\.quorum\.|^controller\.performance\./, METADATA_LOG],
   [/^early\.start\.listeners$|^controller\.socket\.timeout\.ms$|^sasl\.mechanism\.controller\./, METADATA_LOG],
-  [/^ssl\.allow\./, 'a changed certificate may have other names'],
-  [/^ssl\.protocol$/, 'ssl.enabled.protocols names the versions'],
+  [/^ssl\.allow\./, 'a reloaded certificate may always have different names'],
+  [/^ssl\.protocol$/, 'ssl.enabled.protocols selects the TLS versions'],
   [/^ssl\.|^security\.providers$/, OPENSSL],
   [/^sasl\./, SASL],
   [/^remote\.log\.metadata\.|^rlmm\.config\./, REMOTE_METADATA],
   [/^remote\.log\.storage\.manager\.|^rsm\.config\./, REMOTE_CLASSES],
   [/^remote\.log\.index\.file\.cache\./, REMOTE_CACHE],
   [/^remote\.log\.manager\.((expiration|follower)\.)?thread\.pool\.size$/, ONE_LOOP],
-  [/^remote\.log\.manager\.task\.retry\./, 'a failed copy is tried again with the next look for segments'],
-  [/^remote\.list\.offsets\.request\.timeout\.ms$/, 'each request to the object store has a time limit of its own'],
+  [/^remote\.log\.manager\.task\.retry\./, 'failed uploads are retried based on remote.log.manager.task.interval.ms'],
+  [/^remote\.list\.offsets\.request\.timeout\.ms$/, 'each request to the object store has its own timeout'],
   [/^metric\.reporters$|^metrics\.|^kafka\.metrics\./, JVM_METRICS],
   [/^listener\.name\..*\bsasl\./, SASL],
   [/^listener\.name\./, 'a single listener has no such setting here'],
@@ -57,26 +57,26 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
   [/^num\.replica\.fetchers$/, 'one connection to each leader carries all its partitions'],
   [/^compression\.lz4\.level$/, 'LZ4 has one level here; gzip and zstd have theirs'],
   [/^log\.preallocate$/, 'segments use disk space only as they grow'],
-  [/^controlled\.shutdown\.enable$/, 'a broker that stops always hands over its leadership'],
-  [/^replica\.socket\.receive\.buffer\.bytes$/, 'the operating system sizes the buffers of sockets'],
-  [/^request\.timeout\.ms$|^socket\.connection\.setup\./, 'requests between brokers have fixed time limits'],
+  [/^controlled\.shutdown\.enable$/, 'a broker always transfers its leadership at a clean shutdown'],
+  [/^replica\.socket\.receive\.buffer\.bytes$/, 'the operating system sizes the socket buffers'],
+  [/^request\.timeout\.ms$|^socket\.connection\.setup\./, 'requests between brokers have fixed timeouts'],
   [/^broker\.heartbeat\.interval\.ms$/, 'brokers renew a lease instead: see broker.session.timeout.ms'],
-  [/^group\.coordinator\.append\.linger\.ms$/, 'records of groups are written at once'],
-  [/^(group|share)\.coordinator\.cached\.buffer\./, 'the buffers of records are as large as their records'],
+  [/^group\.coordinator\.append\.linger\.ms$/, 'group records are written immediately'],
+  [/^(group|share)\.coordinator\.cached\.buffer\./, 'buffers are sized to their records'],
   [/^group\.(consumer|share|streams)\.((min|max)\.)?assignment\.interval\.ms$/, AT_ONCE],
   [/^group\.(consumer|share|streams)\.assignor\.offload\./, AT_ONCE],
-  [/^follower\.fetch\.last\.tiered\./, "a new replica copies all that its leader's disk has"],
+  [/^follower\.fetch\.last\.tiered\./, 'a new replica fetches the whole local log of its leader'],
   [/^alter\.log\.dirs\.replication\.quota\.window\./, 'replicas do not move between log directories'],
   [/^principal\.builder\.class$|^group\.share\.dlq\.manager\.class\.name$/, 'Java classes cannot run here'],
   [/^group\.streams\.(num|max)\.warmup\.replicas$/, 'no warm-up tasks are assigned, as in Kafka 4.4'],
   [/^group\.streams\.(assignors|topology\.description\.plugin\.class)$/, 'Java classes cannot run here'],
   [/^group\.share\.(assignors|persister\.class\.name)$/, 'Java classes cannot run here'],
-  [/^group\.share\.initialize\.retry\.interval\.ms$/, 'the next heartbeat tries again'],
-  [/^share\.coordinator\.append\.linger\.ms$/, 'records of share groups are written at once'],
+  [/^group\.share\.initialize\.retry\.interval\.ms$/, 'the next heartbeat retries'],
+  [/^share\.coordinator\.append\.linger\.ms$/, 'share group records are written immediately'],
   [/^(replica\.high\.watermark|log\.flush\.start\.offset)\.checkpoint\.interval\.ms$/, CHECKPOINTS],
   [
     /^(offsets|transaction\.state\.log|share\.coordinator)\.load\.buffer\.size$/,
-    'coordinators read their logs in pieces of 1 MB',
+    'coordinators read their logs in chunks of 1 MB',
   ],
   [/^log\.dir\.failure\.timeout\.ms$/, 'a broker with a failed log continues to serve its other logs'],
   [/^initial\.broker\.registration\.timeout\.ms$|^server\.max\.startup\.time\.ms$/, NO_LIMIT],
@@ -140,6 +140,13 @@ export function isHarmless(key: string): boolean {
 export function topicSettingIgnoredBecause(key: string, value: string): string | null {
   const [behind] = TOPIC_KEYS.get(key)?.brokerSynonyms ?? []
   return behind === undefined ? null : ignoredBecause(behind.name, value)
+}
+
+/** The same for a group's setting. */
+export function groupSettingIgnoredBecause(key: string, value: string): string | null {
+  const brokerKey = GROUP_RESOURCE_KEYS.get(key)?.defaultFrom
+  // The broker's list of assignor classes is ignored, but the name that a group gives is validated.
+  return brokerKey === undefined || key === 'streams.assignor.name' ? null : ignoredBecause(brokerKey, value)
 }
 
 /**

@@ -9,62 +9,100 @@ import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/config
 import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
 
-export const HELP = `Usage: ottla start [server.properties ...] [options]
-
-Starts a broker that every Kafka client can talk to.
-
-Options:
-  --data DIR             directory for the data (default ./data)
-  --listen HOST:PORT     address for clients (default 127.0.0.1:9092; port 0 takes a free port)
-  --advertise HOST:PORT  address that clients should connect to, if it is not the --listen address
-  --brokers N            start N brokers that are one cluster; each has a process and uses the next port.
-                         "auto" starts as many as there are processor cores
-  --in-process           with --brokers: run all brokers in this process, for tests
-  --http HOST:PORT       serve /live, /ready, /metrics and the console on this address; https://HOST:PORT with TLS
-  --no-console           serve no console
-  --set NAME=VALUE       set a Kafka setting; may be repeated; overrides the files
-  --add-scram FILE       add the users that do not exist yet; each line is SCRAM-SHA-256=[name=NAME,password=PASSWORD].
-                         The variable OTTLA_ADD_SCRAM can have these lines instead
-  --env                  also read settings from the environment: KAFKA_NUM_PARTITIONS=6 sets num.partitions=6
-  --announce TEXT        also print this line when the broker is ready, for tools that wait for another text
-  --end-with-stdin       stop when standard input closes, so that the broker ends with the process that started it
-  --log-level LEVEL      debug, info, warn or error (default info)
-  --log-format FORMAT    human or json (default: human on a terminal, otherwise json)
-  --version              print the version
-  --help                 print this help
-
-When the broker is ready, it prints "ready kafka://HOST:PORT". With --http it prints "admin http://HOST:PORT" before that.
-With --brokers the ready line has all addresses, separated by commas, and each broker prints an admin line.
-SIGTERM or SIGINT stops the broker in an orderly way.
-`
-
 export class UsageError extends Error {}
 
-const OPTIONS = {
-  data: { type: 'string' },
-  listen: { type: 'string' },
-  advertise: { type: 'string' },
-  brokers: { type: 'string' },
-  'in-process': { type: 'boolean' },
-  http: { type: 'string' },
-  'no-console': { type: 'boolean' },
-  set: { type: 'string', multiple: true },
-  'add-scram': { type: 'string', multiple: true },
-  env: { type: 'boolean' },
-  announce: { type: 'string' },
-  'end-with-stdin': { type: 'boolean' },
-  'log-level': { type: 'string' },
-  'log-format': { type: 'string' },
+interface StartOption {
+  readonly type: 'string' | 'boolean'
+  readonly multiple?: true
+  readonly short?: string
+  /** The name of its value in the help. */
+  readonly value?: string
+  /** An option without help is internal. */
+  readonly help?: string
+}
+
+/** For the parser, the help and docs/reference/commands.md. */
+export const START_OPTIONS = {
+  data: { type: 'string', value: 'DIR', help: 'data directory (default ./data)' },
+  listen: {
+    type: 'string',
+    value: 'HOST:PORT',
+    help: 'address for clients (default 127.0.0.1:9092; port 0 selects a free port)',
+  },
+  advertise: { type: 'string', value: 'HOST:PORT', help: 'address advertised to clients, if it differs from --listen' },
+  brokers: {
+    type: 'string',
+    value: 'N',
+    help: 'start a cluster of N brokers, each in its own process and on the next port.\n"auto" starts one for each CPU core',
+  },
+  'in-process': { type: 'boolean', help: 'with --brokers: run all brokers in this process, for tests' },
+  http: {
+    type: 'string',
+    value: 'HOST:PORT',
+    help: 'serve /live, /ready, /metrics and the console on this address; https://HOST:PORT with TLS',
+  },
+  'no-console': { type: 'boolean', help: 'disable the console' },
+  set: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=VALUE',
+    help: 'broker setting, which overrides the files; may be repeated',
+  },
+  config: { type: 'string', multiple: true, value: 'NAME=VALUE', help: 'alias of --set' },
+  'add-scram': {
+    type: 'string',
+    multiple: true,
+    value: 'FILE',
+    help: 'create the SCRAM users that do not exist yet; each line is SCRAM-SHA-256=[name=NAME,password=PASSWORD].\nThe variable OTTLA_ADD_SCRAM can hold these lines instead',
+  },
+  env: {
+    type: 'boolean',
+    help: 'also read settings from the environment: KAFKA_NUM_PARTITIONS=6 sets num.partitions=6',
+  },
+  announce: {
+    type: 'string',
+    value: 'TEXT',
+    help: 'also print this line when the broker is ready, for tools that wait for a specific text',
+  },
+  'end-with-stdin': {
+    type: 'boolean',
+    help: 'shut down when standard input closes, so that the broker exits with its parent process',
+  },
+  'log-level': { type: 'string', value: 'LEVEL', help: 'debug, info, warn or error (default info)' },
+  'log-format': {
+    type: 'string',
+    value: 'FORMAT',
+    help: 'human or json (default: human on a terminal, otherwise json)',
+  },
   warm: { type: 'boolean' },
-  version: { type: 'boolean', short: 'V' },
-  help: { type: 'boolean', short: 'h' },
-} as const
+  version: { type: 'boolean', short: 'V', help: 'print the version' },
+  help: { type: 'boolean', short: 'h', help: 'print this help' },
+} as const satisfies Record<string, StartOption>
+
+export const START_HELP = {
+  usage: 'ottla start [server.properties ...] [options]',
+  description: 'Starts a broker that works with every Kafka client.',
+  options: Object.entries<StartOption>(START_OPTIONS).flatMap(([name, { value, help }]) =>
+    help === undefined ? [] : [{ flags: value === undefined ? `--${name}` : `--${name} ${value}`, help }],
+  ),
+  notes: `When the broker is ready, it prints "ready kafka://HOST:PORT". With --http it prints "admin http://HOST:PORT" before that.
+With --brokers the ready line has all addresses, separated by commas, and each broker prints an admin line.
+SIGTERM or SIGINT triggers a clean shutdown.`,
+}
+
+export function helpText(): string {
+  const { usage, description, options, notes } = START_HELP
+  const width = Math.max(...options.map(({ flags }) => flags.length))
+  const indent = ' '.repeat(width + 4)
+  const lines = options.map(({ flags, help }) => `  ${flags.padEnd(width)}  ${help.replaceAll('\n', `\n${indent}`)}`)
+  return `Usage: ${usage}\n\n${description}\n\nOptions:\n${lines.join('\n')}\n\n${notes}\n`
+}
 
 export type StartArguments = ReturnType<typeof parse>
 
 export function parse(argv: readonly string[]) {
   try {
-    return util.parseArgs({ args: [...argv], options: OPTIONS, allowPositionals: true })
+    return util.parseArgs({ args: [...argv], options: START_OPTIONS, allowPositionals: true, tokens: true })
   } catch (error) {
     // Node adds to the name of an unknown option how to name a file that begins with a hyphen.
     const [, option] = /^Unknown option '(-[^']*)'/.exec((error as Error).message) ?? []
@@ -74,18 +112,18 @@ export function parse(argv: readonly string[]) {
 }
 
 function unknownOption(option: string): string {
-  const meant = nearest(option.replace(/^-+/, ''), Object.keys(OPTIONS))
+  const meant = nearest(option.replace(/^-+/, ''), Object.keys(START_OPTIONS))
   return `Unknown option ${option}${meant === null ? '' : `: did you mean --${meant}?`}`
 }
 
-export function startOptions({ values, positionals }: StartArguments): StartOptions {
+export function startOptions({ values, positionals, tokens }: StartArguments): StartOptions {
   const logger = new NodeLogger({ clock: systemClock, ...logSettings(values) })
   const foreignSettings = SERVICES.flatMap(settingNames)
   const options: { -readonly [K in keyof StartOptions]: StartOptions[K] } = {
     files: positionals.map((name) => ({ name, text: readConfigFile(name, logger) })),
     settings: {
       ...(values.env ? environmentSettings(foreignSettings, logger) : {}),
-      ...argumentSettings(values.set ?? [], logger),
+      ...argumentSettings(tokens, logger),
     },
     foreignSettings,
     ports: { logger },
@@ -121,8 +159,11 @@ export async function withNamedValues(options: StartOptions): Promise<StartOptio
   return withProvidedValues(options, { readFile, environment: process.env })
 }
 
-function argumentSettings(texts: readonly string[], logger: NodeLogger): StartOptions['settings'] & {} {
-  const settings = texts.map(setting)
+/** Of `--set` and `--config`. The last value of a setting wins, whichever option gave it. */
+function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger): StartOptions['settings'] & {} {
+  const settings = tokens.flatMap((token) =>
+    token.kind === 'option' && ['set', 'config'].includes(token.name) ? [setting(token.rawName, token.value!)] : [],
+  )
   for (const [name, value] of settings) {
     if (!isSecret(name, value)) continue
     const instead = 'write it to a configuration file, or to the environment (--env)'
@@ -164,9 +205,9 @@ function usersIn(name: string, logger: NodeLogger): string {
   )
 }
 
-function setting(text: string): [string, string] {
+function setting(option: string, text: string): [string, string] {
   const at = text.indexOf('=')
-  if (at <= 0) throw new UsageError(`Cannot use --set "${text}": it needs the form NAME=VALUE`)
+  if (at <= 0) throw new UsageError(`Cannot use ${option} "${text}": it needs the form NAME=VALUE`)
   return [text.slice(0, at).trim(), text.slice(at + 1).trim()]
 }
 

@@ -27,7 +27,7 @@ import { ServiceHost } from './host/service-host.ts'
 import type { ServiceEntry } from './services.ts'
 import {
   enabledServices,
-  HELP,
+  helpText,
   logSettings,
   parse,
   type StartArguments,
@@ -175,7 +175,7 @@ function brokersAsked(text: string, options: StartOptions): number {
 export async function startCommand(argv: readonly string[], storeThread: StoreThread | null): Promise<number> {
   try {
     const parsed = parse(argv)
-    if (parsed.values.help) process.stdout.write(HELP)
+    if (parsed.values.help) process.stdout.write(helpText())
     else if (parsed.values.version) process.stdout.write(`${VERSION}\n`)
     else if (parsed.values.warm) await warm()
     else {

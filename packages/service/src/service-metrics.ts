@@ -1,6 +1,6 @@
 /** The metrics of one service. `/metrics` has them as `ottla_SERVICE_NAME` while its thread runs. */
 import { Counter } from '@ottla/base'
-import { counter, gauge } from '@ottla/base/metrics'
+import { family } from '@ottla/base/metrics'
 
 export class ServiceMetrics {
   readonly #prefix: string
@@ -13,13 +13,13 @@ export class ServiceMetrics {
   /** By Prometheus' convention the name ends in `_total`. */
   counter(name: string, help: string): Counter {
     const count = new Counter()
-    this.#families.set(name, () => counter(this.#prefix + name, help, count.value))
+    this.#families.set(name, () => family(this.#prefix + name, { type: 'counter', help }, count.value))
     return count
   }
 
   /** `read` is called for each scrape. */
   gauge(name: string, help: string, read: () => number): void {
-    this.#families.set(name, () => gauge(this.#prefix + name, help, read()))
+    this.#families.set(name, () => family(this.#prefix + name, { type: 'gauge', help }, read()))
   }
 
   /** In Prometheus' text format. */

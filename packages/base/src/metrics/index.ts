@@ -3,13 +3,13 @@ export { EventLoopDelay } from './event-loop-delay.ts'
 export { LongestTurn } from './longest-loop-turn.ts'
 export { type ProcessFigures, processFigures } from './process-metrics.ts'
 export {
-  counter,
   escaped,
   family,
-  gauge,
   head,
   histogramLines,
   type Labels,
   line,
+  type MetricDefinition,
   type Sample,
+  type Values,
 } from './prometheus-text.ts'

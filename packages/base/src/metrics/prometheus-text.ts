@@ -4,23 +4,26 @@ import type { Histogram } from '../counters.ts'
 export type Labels = Readonly<Record<string, string>>
 export type Sample = readonly [labels: Labels, value: number]
 
-/** One value, or one for each of several labels. */
-type Values = number | Iterable<Sample>
+/** One value, or one for each combination of labels. */
+export type Values = number | readonly Sample[]
 
-export function gauge(name: string, help: string, values: Values): string {
-  return family(name, 'gauge', help, values)
+export interface MetricDefinition {
+  readonly type: 'counter' | 'gauge' | 'histogram' | 'summary'
+  readonly help: string
+  /** For the reference: each label with its values or its meaning, or with an empty string if its name says it all. */
+  readonly labels?: Labels
+  /** A former name, under which `family` writes the metric a second time. */
+  readonly deprecatedName?: string
 }
 
-export function counter(name: string, help: string, values: Values): string {
-  return family(name, 'counter', help, values)
+export function family(name: string, { deprecatedName, ...definition }: MetricDefinition, values: Values): string {
+  const samples: readonly Sample[] = typeof values === 'number' ? [[{}, values]] : values
+  const text = head(name, definition) + samples.map(([labels, value]) => line(name, labels, value)).join('')
+  if (deprecatedName === undefined) return text
+  return text + family(deprecatedName, { ...definition, help: `Deprecated: use ${name}.` }, values)
 }
 
-export function family(name: string, type: 'counter' | 'gauge' | 'summary', help: string, values: Values): string {
-  const samples: Iterable<Sample> = typeof values === 'number' ? [[{}, values]] : values
-  return head(name, type, help) + Array.from(samples, ([labels, value]) => line(name, labels, value)).join('')
-}
-
-export function head(name: string, type: string, help: string): string {
+export function head(name: string, { type, help }: MetricDefinition): string {
   return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`
 }
 

@@ -107,8 +107,8 @@ test('logins, refused connections and clients that wait for their quotas are cou
   client.send(Produce, 12, produceRequest(batchOf()))
   assert.ok((await client.receive(Produce, 12))!.throttleTimeMs > 0)
   const samples = parse((await opened.get('/metrics')).body)
-  assert.equal(samples.get('ottla_logins_total{outcome="accepted"}'), 1)
-  assert.equal(samples.get('ottla_logins_total{outcome="refused"}'), 2)
+  assert.equal(samples.get('ottla_authentications_total{outcome="accepted"}'), 1)
+  assert.equal(samples.get('ottla_authentications_total{outcome="refused"}'), 2)
   assert.equal(samples.get('ottla_refused_connections_total'), 1)
   assert.equal(samples.get('ottla_throttled_requests_total{api="Produce"}'), 1)
 })
@@ -133,8 +133,8 @@ test('clients with and without a certificate count as logins', async () => {
     assert.equal((await client.call(ApiVersions, 3, versions)) !== null, identity !== null)
   }
   const samples = parse((await opened.get('/metrics')).body)
-  assert.equal(samples.get('ottla_logins_total{outcome="accepted"}'), 1)
-  assert.equal(samples.get('ottla_logins_total{outcome="refused"}'), 1)
+  assert.equal(samples.get('ottla_authentications_total{outcome="accepted"}'), 1)
+  assert.equal(samples.get('ottla_authentications_total{outcome="refused"}'), 1)
 })
 
 test('topics and groups have the series that dashboards for Kafka ask for, with names as they are', async () => {

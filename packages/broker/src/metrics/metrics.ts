@@ -1,21 +1,11 @@
 /**
- * Writes the counters of the broker's parts in Prometheus' text format (version 0.0.4), when `/metrics` is requested. Names
- * follow Prometheus' conventions. The help text names Kafka's metric where there is one.
+ * Writes the counters of the broker's parts in Prometheus' text format (version 0.0.4), when `/metrics` is requested.
+ * definitions.ts has their names, types and help.
  */
 import type { ByteBudget, Counter, Histogram } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
 import { TASK_NAMES, type TaskHealth } from '@ottla/base/logging'
-import {
-  counter,
-  family,
-  gauge,
-  head,
-  histogramLines,
-  type Labels,
-  line,
-  type ProcessFigures,
-  type Sample,
-} from '@ottla/base/metrics'
+import { histogramLines, type Labels, line, type ProcessFigures, type Sample } from '@ottla/base/metrics'
 import { NO_LEADER, requiredInSync } from '@ottla/metadata'
 import { RETENTION_REASONS, type TailBudget } from '@ottla/storage'
 import type { Journal } from '@ottla/storage/journal'
@@ -30,6 +20,7 @@ import type { Partitions } from '../partition/partitions.ts'
 import type { ObjectRemoteStorage } from '../partition/remote-storage.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { ClientTelemetry } from '../telemetry/client-telemetry.ts'
+import { metric, metricHead } from './definitions.ts'
 import { disklessMetrics, leaseMetrics, remoteMetrics } from './remote-metrics.ts'
 
 export interface MetricSources {
@@ -76,63 +67,46 @@ export function metricsText(sources: MetricSources): string {
   const groups = sources.groups.counts()
   const held = countHeld(partitions)
   return [
-    counter(
+    metric(
       'ottla_requests_total',
-      'Requests by API',
       perApi(counters, ({ requests }) => requests.value),
     ),
-    counter(
+    metric(
       'ottla_request_failures_total',
-      'Requests whose handler failed',
       perApi(counters, ({ failures }) => failures.value),
     ),
     latencies(counters),
-    counter(
+    metric(
       'ottla_throttled_requests_total',
-      'Requests after which a client had to wait for its quota (throttle-time)',
       perApi(counters, ({ throttled }) => throttled.value),
     ),
     clientMetrics(connections),
-    gauge('ottla_fetch_sessions', 'Incremental fetch sessions', fetchSessions.count),
-    gauge('ottla_groups', 'Groups that this broker coordinates', groups.groups),
-    gauge('ottla_committed_offsets', 'Committed offsets of these groups', groups.offsets),
-    gauge('ottla_partitions', 'Partitions that this broker holds', held.count),
-    gauge('ottla_offline_partitions', 'Partitions whose log failed', held.offline),
-    gauge(
-      'ottla_under_replicated_partitions',
-      'Partitions that this broker leads without all replicas in sync',
-      held.underReplicated,
-    ),
-    gauge(
-      'ottla_under_min_isr_partitions',
-      'Partitions that this broker leads and that refuse acks=all',
-      held.underMinIsr,
-    ),
-    gauge('ottla_leaderless_partitions', 'Partitions that this broker holds and that have no leader', held.leaderless),
-    gauge('ottla_log_bytes', 'Bytes in the segments of all logs', held.bytes),
+    metric('ottla_fetch_sessions', fetchSessions.count),
+    metric('ottla_groups', groups.groups),
+    metric('ottla_committed_offsets', groups.offsets),
+    metric('ottla_partitions', held.count),
+    metric('ottla_offline_partitions', held.offline),
+    metric('ottla_under_replicated_partitions', held.underReplicated),
+    metric('ottla_under_min_isr_partitions', held.underMinIsr),
+    metric('ottla_leaderless_partitions', held.leaderless),
+    metric('ottla_log_bytes', held.bytes),
     deletions(partitions),
     throttled(partitions),
-    gauge(
+    metric(
       'ottla_budget_used_bytes',
-      'Bytes in use, by share of the byte budget',
       shares.map((one) => [{ share: one.name }, one.usedBytes]),
     ),
-    gauge(
+    metric(
       'ottla_budget_peak_bytes',
-      'Largest number of bytes in use, by share',
       shares.map((one) => [{ share: one.name }, one.peakBytes]),
     ),
-    gauge('ottla_tail_bytes', 'Log tails held in memory', tail.liveBytes + tail.pooledBytes),
-    counter('ottla_log_syncs_total', 'Files and directories synced', syncs.syncs.value),
-    counter('ottla_log_sync_failures_total', 'Syncs that failed', syncs.failures.value),
+    metric('ottla_tail_bytes', tail.liveBytes + tail.pooledBytes),
+    metric('ottla_log_syncs_total', syncs.syncs.value),
+    metric('ottla_log_sync_failures_total', syncs.failures.value),
     cleanings(sources.cleaner),
     loopDelays(sources.loopDelay),
-    gauge(
-      'ottla_event_loop_turn_max_milliseconds',
-      'The longest turn of the event loop since this was last read',
-      sources.longestTurnMs(),
-    ),
-    gauge('process_resident_memory_bytes', 'Resident memory', sources.residentBytes()),
+    metric('ottla_event_loop_turn_max_milliseconds', sources.longestTurnMs()),
+    metric('process_resident_memory_bytes', sources.residentBytes()),
     processMetrics(sources.process()),
     controllerMetrics(sources.controller),
     mirrorMetrics(sources.mirrors()),
@@ -147,9 +121,9 @@ export function metricsText(sources: MetricSources): string {
 
 function clientMetrics({ count, outcomes }: MetricSources['connections']): string {
   return [
-    gauge('ottla_connections', 'Open client connections', count),
-    counter('ottla_refused_connections_total', 'Connections beyond a limit', outcomes.refused.value),
-    counter('ottla_logins_total', 'successful-authentication-total and failed-authentication-total', [
+    metric('ottla_connections', count),
+    metric('ottla_refused_connections_total', outcomes.refused.value),
+    metric('ottla_authentications_total', [
       [{ outcome: 'accepted' }, outcomes.logins.value],
       [{ outcome: 'refused' }, outcomes.refusedLogins.value],
     ]),
@@ -159,27 +133,23 @@ function clientMetrics({ count, outcomes }: MetricSources['connections']): strin
 /** The names that all of Prometheus' libraries use. */
 function processMetrics({ cpuSeconds, startSeconds, openFiles, openFilesMax }: ProcessFigures): string {
   return [
-    counter('process_cpu_seconds_total', 'Processor time of all threads', cpuSeconds),
-    gauge('process_start_time_seconds', 'Start of the process since 1970', startSeconds),
-    gauge('process_open_fds', 'Open files and sockets', openFiles),
-    gauge('process_max_fds', 'Allowed open files and sockets', openFilesMax),
+    metric('process_cpu_seconds_total', cpuSeconds),
+    metric('process_start_time_seconds', startSeconds),
+    metric('process_open_fds', openFiles),
+    metric('process_max_fds', openFilesMax),
   ].join('')
 }
 
 function controllerMetrics({ isActive, changes }: MetricSources['controller']): string {
   const { uncleanElections, uncleanRecoveries, isrShrinks, isrExpansions } = changes
   return [
-    gauge('ottla_active_controller', 'ActiveControllerCount: 1 on the controller', Number(isActive)),
-    counter(
-      'ottla_unclean_elections_total',
-      'UncleanLeaderElectionsPerSec: each may have lost records',
-      uncleanElections.value,
-    ),
-    counter('ottla_unclean_recoveries_total', 'Leaders elected by comparing logs after unclean shutdowns', [
+    metric('ottla_active_controller', Number(isActive)),
+    metric('ottla_unclean_elections_total', uncleanElections.value),
+    metric('ottla_unclean_recoveries_total', [
       [{ outcome: 'complete' }, uncleanRecoveries.complete.value],
       [{ outcome: 'timeout' }, uncleanRecoveries.timeout.value],
     ]),
-    counter('ottla_isr_changes_total', 'IsrShrinksPerSec and IsrExpandsPerSec, as the controller decided', [
+    metric('ottla_isr_changes_total', [
       [{ change: 'shrink' }, isrShrinks.value],
       [{ change: 'expand' }, isrExpansions.value],
     ]),
@@ -190,26 +160,22 @@ function diskMetrics({ directories }: Partitions, isCordoned: MetricSources['isC
   const spaces = directories.map((directory) => ({ labels: { path: directory.path }, ...directory.space() }))
   const known = spaces.filter(({ totalBytes }) => totalBytes >= 0)
   return [
-    gauge(
+    metric(
       'ottla_disk_free_bytes',
-      'Free space for the log directory',
       known.map(({ labels, usableBytes }) => [labels, usableBytes]),
     ),
-    gauge(
+    metric(
       'ottla_disk_total_bytes',
-      'Size of the disk of the log directory',
       known.map(({ labels, totalBytes }) => [labels, totalBytes]),
     ),
-    gauge(
+    metric(
       'ottla_truncated_records_bytes',
-      'Saved copies of records that replicas have truncated although they may have been committed',
       directories.flatMap(({ path, truncatedRecords }) =>
         Object.entries(truncatedRecords.bytes()).map(([reason, bytes]): Sample => [{ path, reason }, bytes]),
       ),
     ),
-    gauge(
+    metric(
       'ottla_log_directory_cordoned',
-      'LogDirectoryCordoned: 1 if the log directory takes no new partitions',
       directories.map(({ path }) => [{ path }, Number(isCordoned(path))]),
     ),
     journalMetrics(directories),
@@ -243,19 +209,15 @@ function cleanings(cleaner: LogCleaner): string {
   const { runs, failures, bytesRead, bytesWritten, recordsRead, recordsKept, dirtyRatioMax, uncleanableCount } = cleaner
   const { keepingDeletionsCount } = cleaner
   return [
-    counter('ottla_cleaner_runs_total', 'Compactions of a log that were completed', runs.value),
-    counter('ottla_cleaner_failures_total', 'Compactions that failed', failures.value),
-    counter('ottla_cleaner_read_bytes_total', 'Bytes that compactions have read', bytesRead.value),
-    counter('ottla_cleaner_written_bytes_total', 'Bytes that compactions have written', bytesWritten.value),
-    counter('ottla_cleaner_records_read_total', 'Records that compactions have read', recordsRead.value),
-    counter('ottla_cleaner_records_kept_total', 'Records that compactions have kept', recordsKept.value),
-    gauge('ottla_cleaner_dirty_ratio_max', 'Dirty ratio of the dirtiest log (max-dirty-percent)', dirtyRatioMax.value),
-    gauge('ottla_cleaner_uncleanable_partitions', 'uncleanable-partitions-count', uncleanableCount),
-    gauge(
-      'ottla_cleaner_partitions_keeping_deletions',
-      'Partitions that keep deletions for replicas out of sync',
-      keepingDeletionsCount,
-    ),
+    metric('ottla_cleaner_runs_total', runs.value),
+    metric('ottla_cleaner_failures_total', failures.value),
+    metric('ottla_cleaner_read_bytes_total', bytesRead.value),
+    metric('ottla_cleaner_written_bytes_total', bytesWritten.value),
+    metric('ottla_cleaner_records_read_total', recordsRead.value),
+    metric('ottla_cleaner_records_kept_total', recordsKept.value),
+    metric('ottla_cleaner_dirty_ratio_max', dirtyRatioMax.value),
+    metric('ottla_cleaner_uncleanable_partitions', uncleanableCount),
+    metric('ottla_cleaner_partitions_retaining_tombstones', keepingDeletionsCount),
   ].join('')
 }
 
@@ -264,15 +226,15 @@ function deletions({ retention, removalCount }: Partitions): string {
     (reason): Sample => [{ reason: reason.replace(' ', '_') }, retention.deletedSegments[reason].value],
   )
   return [
-    counter('ottla_log_deleted_segments_total', 'Segments that retention deleted', segments),
-    counter('ottla_log_deleted_bytes_total', 'Bytes in these segments', retention.deletedBytes.value),
-    gauge('ottla_log_removals_waiting', 'Deleted segments and topics whose files are still there', removalCount),
+    metric('ottla_log_deleted_segments_total', segments),
+    metric('ottla_log_deleted_bytes_total', retention.deletedBytes.value),
+    metric('ottla_log_removals_waiting', removalCount),
   ].join('')
 }
 
 /** Kafka's byte-rate of kafka.server:type=LeaderReplication and FollowerReplication. */
 function throttled({ quotas }: Partitions): string {
-  return counter('ottla_throttled_replication_bytes_total', 'Bytes moved for throttled replicas', [
+  return metric('ottla_throttled_replication_bytes_total', [
     [{ role: 'leader' }, quotas.leader.throttledBytes.value],
     [{ role: 'follower' }, quotas.follower.throttledBytes.value],
   ])
@@ -290,8 +252,7 @@ function latencies(counters: readonly RequestCounters[]): string {
   )
   const sums = used.map(({ api, latencyMs }) => line(`${name}_sum`, { api: api.name }, latencyMs.sum))
   const counts = used.map(({ api, latencyMs }) => line(`${name}_count`, { api: api.name }, latencyMs.count))
-  const help = 'From the last byte of a request to its reply'
-  return family(name, 'summary', help, quantiles) + sums.join('') + counts.join('') + durations(used)
+  return metric(name, quantiles) + sums.join('') + counts.join('') + durations(used)
 }
 
 /** The same as a histogram: for rates and alerts, which cannot use quantiles that count from the start. */
@@ -301,7 +262,7 @@ function durations(used: readonly RequestCounters[]): string {
   const lines = used.map(({ api, latencyMs: histogram }) =>
     histogramLines(name, { api: api.name }, { histogram, ...shape }),
   )
-  return head(name, 'histogram', 'From the last byte of a request to its reply') + lines.join('')
+  return metricHead(name) + lines.join('')
 }
 
 /** The delay of the event loop: a histogram for rates between two readings, and quantiles since the start. */
@@ -309,13 +270,9 @@ function loopDelays(delay: Histogram): string {
   const name = 'ottla_event_loop_delay_milliseconds'
   const quantiles = QUANTILES.map((quantile): Sample => [{ quantile: String(quantile) }, delay.quantile(quantile)])
   return [
-    head(name, 'histogram', 'How late timers fire because the event loop is busy'),
+    metricHead(name),
     histogramLines(name, {}, { histogram: delay, bounds: boundsMs(DELAY_EXPONENTS) }),
-    gauge(
-      'ottla_event_loop_delay_since_start_milliseconds',
-      'Quantiles of the delay of the event loop since the start',
-      quantiles,
-    ),
+    metric('ottla_event_loop_delay_since_start_milliseconds', quantiles),
   ].join('')
 }
 
@@ -325,9 +282,8 @@ function boundsMs({ first, last, step }: typeof DELAY_EXPONENTS): number[] {
 
 function taskMetrics(health: TaskHealth): string {
   const failures = Map.groupBy(health.failures(), ({ task }) => task)
-  return gauge(
+  return metric(
     'ottla_background_task_failures',
-    'Current failures of a background task',
     TASK_NAMES.map((task) => [{ task }, failures.get(task)?.length ?? 0]),
   )
 }
@@ -340,39 +296,29 @@ function journalMetrics(directories: readonly LogDirectory[]): string {
     Object.entries(journal?.fallbacks ?? {}).map(([reason, { value }]): Sample => [{ path, reason }, value]),
   )
   return [
-    gauge(
+    metric(
       'ottla_journal_bytes',
-      'Size of the journal of the log directory',
       each(({ bytes }) => bytes),
     ),
-    gauge(
+    metric(
       'ottla_journal_capacity_bytes',
-      'Largest size of the journal, without the files that offline partitions retain',
       each(({ limits }) => limits.capacityBytes),
     ),
-    gauge(
+    metric(
       'ottla_journal_checkpoint_seconds',
-      'Duration of the last checkpoint, which fsyncs every log with batches in the journal',
       each(({ checkpointMs }) => checkpointMs / 1000),
     ),
-    counter(
+    metric(
       'ottla_journal_full_seconds_total',
-      'Time for which producers waited for space in the journal',
       each(({ fullMs }) => fullMs.value / 1000),
     ),
-    counter(
-      'ottla_journal_fallbacks_total',
-      'Fsyncs that logs made of their own files instead of the journal',
-      fallbacks,
-    ),
-    counter(
+    metric('ottla_journal_fallbacks_total', fallbacks),
+    metric(
       'ottla_journal_errors_total',
-      'Failed operations on journal files',
       each(({ failures }) => failures.value),
     ),
-    gauge(
+    metric(
       'ottla_journal_offline_partitions',
-      'Offline partitions that need the journal of the log directory',
       each(({ offlineCount }) => offlineCount),
     ),
   ].join('')
@@ -400,19 +346,16 @@ export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
   const each = (value: (topic: Behind) => number): Sample[] =>
     Array.from(topics.values(), (topic) => [topic.labels, value(topic)])
   return [
-    gauge(
+    metric(
       'ottla_mirror_lag_records',
-      'Records of the source that this broker has not copied',
       each(({ records }) => records),
     ),
-    gauge(
+    metric(
       'ottla_mirror_lag_seconds',
-      'How long a record of the source has been missing',
       each(({ seconds }) => seconds),
     ),
-    gauge(
+    metric(
       'ottla_mirror_failed_partitions',
-      'Partitions whose copy has stopped',
       each(({ failed }) => failed),
     ),
   ].join('')
@@ -427,12 +370,11 @@ function telemetryMetrics(telemetry: ClientTelemetry | null): string {
   if (telemetry === null) return ''
   const { count, pushed, pushes } = telemetry
   return [
-    gauge('ottla_client_metrics_instances', 'instance-count: clients that have asked what to push', count),
-    gauge('ottla_client_metrics_series', 'Values that clients have pushed and that are kept', pushed.count),
-    counter('ottla_client_metrics_left_out_total', 'Values that were left out, as there are too many', pushed.leftOut),
-    counter(
+    metric('ottla_client_metrics_instances', count),
+    metric('ottla_client_metrics_series', pushed.count),
+    metric('ottla_client_metrics_dropped_total', pushed.leftOut),
+    metric(
       'ottla_client_metrics_pushes_total',
-      'plugin-export-count, throttle-count and refused pushes',
       Object.entries(pushes).map(([outcome, times]) => [{ outcome }, times]),
     ),
   ].join('')

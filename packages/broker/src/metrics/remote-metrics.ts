@@ -1,9 +1,10 @@
-/** The metrics of tiered storage, by topic. The help has Kafka's names, of kafka.server:type=BrokerTopicMetrics. */
+/** The metrics of tiered storage, by topic. */
 
-import { counter, gauge, type Sample } from '@ottla/base/metrics'
+import type { Sample } from '@ottla/base/metrics'
 import type { Partition } from '../partition/partition.ts'
 import type { RemoteFigures } from '../partition/remote/remote-records.ts'
 import type { ObjectRemoteStorage } from '../partition/remote-storage.ts'
+import { metric } from './definitions.ts'
 
 type Figure = keyof RemoteFigures
 
@@ -12,7 +13,7 @@ type SharedObjects = ObjectRemoteStorage['sharedObjects']
 /** Empty on a broker without an object store. */
 export function leaseMetrics(storage: Pick<ObjectRemoteStorage, 'holdsLease'> | null): string {
   if (storage === null) return ''
-  return gauge('ottla_remote_lease_held', 'Whether this broker may upload and delete', storage.holdsLease ? 1 : 0)
+  return metric('ottla_remote_lease_held', storage.holdsLease ? 1 : 0)
 }
 
 /** Empty on a broker without an object store. */
@@ -21,13 +22,9 @@ export function disklessMetrics(objects: SharedObjects | null): string {
   const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep
   return [
     writerMetrics(objects.writer),
-    gauge('ottla_diskless_quarantined_objects', 'Objects of other processes that await deletion', quarantinedObjects),
-    gauge('ottla_diskless_quarantined_bytes', 'The size of the quarantined objects', quarantinedBytes),
-    gauge(
-      'ottla_diskless_sweep_blocking_partitions',
-      'Partitions whose overdue merge blocks the deletion of shared objects',
-      blockingPartitions,
-    ),
+    metric('ottla_diskless_quarantined_objects', quarantinedObjects),
+    metric('ottla_diskless_quarantined_bytes', quarantinedBytes),
+    metric('ottla_diskless_sweep_blocking_partitions', blockingPartitions),
   ].join('')
 }
 
@@ -36,12 +33,12 @@ function writerMetrics(writer: SharedObjects['writer']): string {
   if (writer === null) return ''
   const { traffic, heldBytes } = writer
   return [
-    counter('ottla_diskless_objects_total', 'Objects with records of diskless topics', [
+    metric('ottla_diskless_objects_total', [
       [{ outcome: 'stored' }, traffic.objects.value],
       [{ outcome: 'failed' }, traffic.failedObjects.value],
     ]),
-    counter('ottla_diskless_bytes_total', 'Stored records of diskless topics', traffic.bytes.value),
-    gauge('ottla_diskless_waiting_bytes', 'Records that wait for the object store', heldBytes),
+    metric('ottla_diskless_bytes_total', traffic.bytes.value),
+    metric('ottla_diskless_waiting_bytes', heldBytes),
   ].join('')
 }
 
@@ -58,31 +55,27 @@ export function remoteMetrics(partitions: Iterable<Partition>): string {
   const sums = (figure: Figure, labels: { readonly [name: string]: string } = {}): Sample[] =>
     Array.from(topics, ([topic, all]) => [{ topic, ...labels }, all.reduce((sum, one) => sum + one[figure], 0)])
   return [
-    counter('ottla_remote_bytes_total', 'RemoteCopyBytesPerSec and RemoteFetchBytesPerSec', [
+    metric('ottla_remote_bytes_total', [
       ...sums('copiedBytes', { operation: 'copy' }),
       ...sums('fetchedBytes', { operation: 'fetch' }),
     ]),
-    counter('ottla_remote_requests_total', 'RemoteCopy-, RemoteFetch- and RemoteDeleteRequestsPerSec', [
+    metric('ottla_remote_requests_total', [
       ...sums('copies', { operation: 'copy' }),
       ...sums('fetches', { operation: 'fetch' }),
       ...sums('deletions', { operation: 'delete' }),
     ]),
-    counter('ottla_remote_errors_total', 'RemoteCopy-, RemoteFetch- and RemoteDeleteErrorsPerSec', [
+    metric('ottla_remote_errors_total', [
       ...sums('failedCopies', { operation: 'copy' }),
       ...sums('failedFetches', { operation: 'fetch' }),
       ...sums('failedDeletions', { operation: 'delete' }),
     ]),
-    gauge('ottla_remote_log_bytes', 'RemoteLogSizeBytes: in the object store, of led partitions', sums('bytes')),
-    gauge('ottla_remote_log_segments', 'RemoteLogMetadataCount', sums('segments')),
-    gauge('ottla_remote_copy_lag_bytes', 'RemoteCopyLagBytes: closed, and not copied yet', sums('waitingBytes')),
-    gauge('ottla_remote_copy_lag_segments', 'RemoteCopyLagSegments', sums('waitingSegments')),
-    gauge(
-      'ottla_remote_full_partitions',
-      'Led partitions whose copies wait for room in the object store',
-      sums('waitingForRoom'),
-    ),
-    gauge('ottla_remote_quarantined_objects', 'Objects that no manifest lists', sums('quarantinedObjects')),
-    gauge('ottla_remote_quarantined_bytes', 'The size of these objects', sums('quarantinedBytes')),
-    gauge('ottla_remote_missing_offsets', 'Offsets that neither tier has, of led partitions', sums('missingOffsets')),
+    metric('ottla_remote_log_bytes', sums('bytes')),
+    metric('ottla_remote_log_segments', sums('segments')),
+    metric('ottla_remote_copy_lag_bytes', sums('waitingBytes')),
+    metric('ottla_remote_copy_lag_segments', sums('waitingSegments')),
+    metric('ottla_remote_full_partitions', sums('waitingForRoom')),
+    metric('ottla_remote_quarantined_objects', sums('quarantinedObjects')),
+    metric('ottla_remote_quarantined_bytes', sums('quarantinedBytes')),
+    metric('ottla_remote_missing_offsets', sums('missingOffsets')),
   ].join('')
 }

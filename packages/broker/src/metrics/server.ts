@@ -30,6 +30,31 @@ export interface AdminOptions {
   readonly byPartition: () => boolean
 }
 
+interface AdminRoute {
+  readonly path: string
+  /** For docs/reference/http-api.md. */
+  readonly summary: string
+  readonly answer: (broker: { isReady: () => boolean; metrics: () => AsyncIterable<string> }) => HttpAnswer
+}
+
+export const ADMIN_ROUTES: readonly AdminRoute[] = [
+  {
+    path: '/live',
+    summary: 'Liveness probe: 200 while the process responds',
+    answer: () => text(200, 'live\n'),
+  },
+  {
+    path: '/ready',
+    summary: 'Readiness probe: 200 while the broker serves clients, otherwise 503',
+    answer: ({ isReady }) => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n')),
+  },
+  {
+    path: '/metrics',
+    summary: "All metrics, in Prometheus' text format",
+    answer: ({ metrics }) => ({ status: 200, contentType: 'text/plain; version=0.0.4', body: metrics() }),
+  },
+]
+
 export class AdminServer implements AsyncDisposable {
   readonly port: number
   readonly #stack: AsyncDisposableStack
@@ -53,9 +78,11 @@ export class AdminServer implements AsyncDisposable {
     }
     const { host, port, isReady, certificates, otherPaths = onlyPages } = options
     const answer: HttpHandler = (request) => {
-      const page = pageOf(request.url.split('?', 1)[0]!, { isReady, metrics })
-      if (page === null) return otherPaths(request)
-      return request.method === 'GET' || request.method === 'HEAD' ? page() : METHOD_NOT_ALLOWED
+      const path = request.url.split('?', 1)[0]
+      const route = ADMIN_ROUTES.find((one) => one.path === path)
+      if (route === undefined) return otherPaths(request)
+      const isRead = request.method === 'GET' || request.method === 'HEAD'
+      return isRead ? route.answer({ isReady, metrics }) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
       await HttpServer.listen({ host, port, answer, ...(certificates && { tls: certificates }) }),
@@ -73,22 +100,6 @@ const METHOD_NOT_ALLOWED = text(405, 'Only GET is served here\n')
 function onlyPages({ method }: { readonly method: string }): HttpAnswer {
   if (method !== 'GET' && method !== 'HEAD') return METHOD_NOT_ALLOWED
   return text(404, 'There are /live, /ready and /metrics\n')
-}
-
-function pageOf(
-  path: string,
-  { isReady, metrics }: { isReady: () => boolean; metrics: () => AsyncIterable<string> },
-): (() => HttpAnswer) | null {
-  switch (path) {
-    case '/live':
-      return () => text(200, 'live\n')
-    case '/ready':
-      return () => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n'))
-    case '/metrics':
-      return () => ({ status: 200, contentType: 'text/plain; version=0.0.4', body: metrics() })
-    default:
-      return null
-  }
 }
 
 function text(status: number, body: string): HttpAnswer {

@@ -1,8 +1,9 @@
-/** The metrics of share groups, of the partitions that this broker leads and that a consumer reads. The help has Kafka's names. */
+/** The metrics of share groups, of the partitions that this broker leads and that a consumer reads. */
 import type { Histogram } from '@ottla/base'
-import { counter, gauge, head, histogramLines, type Sample } from '@ottla/base/metrics'
+import { histogramLines, type Sample } from '@ottla/base/metrics'
 import type { ShareDelivery } from '../share-partition/share-delivery.ts'
 import type { SharePartition } from '../share-partition/share-partition.ts'
+import { type MetricName, metric, metricHead } from './definitions.ts'
 
 const MS_PER_S = 1000
 /** Powers of two, from a millisecond to half a minute. */
@@ -18,57 +19,43 @@ export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolea
   const { rangeRecords, fetchedShare, readShare, deletedUnfinished, stalls, lockLimits, indexCoarsenings } =
     delivery.counters
   return [
-    gauge('ottla_share_sessions', 'ShareSessionsCount', delivery.sessions.count),
-    gauge('ottla_share_records', 'InFlightMessageCount, by state', recordsOf(delivery, byPartition)),
-    gauge('ottla_share_batches', 'InFlightBatchCount', batchesOf(delivery, byPartition)),
-    counter(
+    metric('ottla_share_sessions', delivery.sessions.count),
+    metric('ottla_share_records', recordsOf(delivery, byPartition)),
+    metric('ottla_share_batches', batchesOf(delivery, byPartition)),
+    metric(
       'ottla_share_acknowledgements_total',
-      'RecordAcknowledgementsPerSec',
       Object.entries(acknowledged).map(([type, count]) => [{ type }, count]),
     ),
-    counter('ottla_share_lock_timeouts_total', 'AcquisitionLockTimeoutPerSec', lockTimeouts),
-    counter(
-      'ottla_share_deleted_records_total',
-      'Records that were deleted before they were finished',
-      deletedUnfinished,
-    ),
-    counter(
-      'ottla_share_stalls_total',
-      'Times that a partition reached the bound on scattered unfinished records',
-      stalls,
-    ),
-    counter('ottla_share_lock_limits_total', 'Times that a partition reached its limit of record locks', lockLimits),
-    counter(
-      'ottla_share_index_coarsenings_total',
-      'Times that a full index of delayed records merged its ranges',
-      indexCoarsenings,
-    ),
-    counter(
+    metric('ottla_share_lock_timeouts_total', lockTimeouts),
+    metric('ottla_share_deleted_records_total', deletedUnfinished),
+    metric('ottla_share_stalls_total', stalls),
+    metric('ottla_share_lock_limits_total', lockLimits),
+    metric('ottla_share_index_coarsenings_total', indexCoarsenings),
+    metric(
       'ottla_share_dead_letters_total',
-      'DeadLetterQueueRecordCount, and records that could not be written',
       Object.entries(deadLetters).map(([outcome, count]) => [{ outcome }, count]),
     ),
-    times('ottla_share_load_seconds', 'PartitionLoadTimeMs', loadMs),
-    times('ottla_share_read_seconds', 'FetchLockTimeMs', readMs),
-    values('ottla_share_read_ratio', 'FetchLockRatio', { histogram: readShare, bounds: BOUNDS_SHARE }),
-    times('ottla_share_acquire_seconds', 'TopicPartitionsAcquireTimeMs', acquireMs),
-    values('ottla_share_batch_records', 'InFlightBatchMessageCount', {
+    times('ottla_share_load_seconds', loadMs),
+    times('ottla_share_read_seconds', readMs),
+    values('ottla_share_read_ratio', { histogram: readShare, bounds: BOUNDS_SHARE }),
+    times('ottla_share_acquire_seconds', acquireMs),
+    values('ottla_share_batch_records', {
       histogram: rangeRecords,
       bounds: BOUNDS_RECORDS,
     }),
-    values('ottla_share_fetched_partitions_ratio', 'RequestTopicPartitionsFetchRatio', {
+    values('ottla_share_fetched_partitions_ratio', {
       histogram: fetchedShare,
       bounds: BOUNDS_SHARE,
     }),
   ].join('')
 }
 
-function times(name: string, help: string, histogram: Histogram): string {
-  return values(name, help, { histogram, bounds: BOUNDS_MS, scale: 1 / MS_PER_S })
+function times(name: MetricName, histogram: Histogram): string {
+  return values(name, { histogram, bounds: BOUNDS_MS, scale: 1 / MS_PER_S })
 }
 
-function values(name: string, help: string, shown: Parameters<typeof histogramLines>[2]): string {
-  return head(name, 'histogram', help) + histogramLines(name, {}, shown)
+function values(name: MetricName, shown: Parameters<typeof histogramLines>[2]): string {
+  return metricHead(name) + histogramLines(name, {}, shown)
 }
 
 function recordsOf(delivery: ShareDelivery, byPartition: boolean): Sample[] {

@@ -6,11 +6,12 @@
  *
  * There may be tens of thousands of series, so the text is made in short parts, between which requests of clients are served.
  */
-import { escaped, head } from '@ottla/base/metrics'
+import { escaped } from '@ottla/base/metrics'
 import type { Clock } from '@ottla/base/time'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { Partitions } from '../partition/partitions.ts'
+import { type MetricName, metricHead } from './definitions.ts'
 
 /** Of each partition. The older they are, the further they lie apart. */
 const ENDS_MAX = 64
@@ -60,7 +61,7 @@ export class TopicMetrics {
   }
 
   *#topics(held: Held): Generator<string, void, void> {
-    yield head('ottla_topic_bytes_total', 'counter', 'BytesInPerSec and BytesOutPerSec: of producers, to consumers')
+    yield metricHead('ottla_topic_bytes_total')
     for (const [topic, partitions] of held) {
       const [bytesIn, bytesOut] = [
         sum(partitions, ({ traffic }) => traffic.inBytes),
@@ -72,7 +73,7 @@ export class TopicMetrics {
     }
     if (!this.#options.byPartition()) return
     const name = 'kafka_topic_partition_current_offset'
-    yield head(name, 'gauge', 'End offset of a partition that this broker leads')
+    yield metricHead(name)
     for (const [topic, partitions] of held) {
       const led = partitions.filter(({ isLeader }) => isLeader)
       yield led.map((one) => `${name}{topic="${topic}",partition="${one.index}"} ${one.highWatermark}\n`).join('')
@@ -89,29 +90,20 @@ export class TopicMetrics {
       groups.push({ labels, members, topics })
       yield ''
     }
-    yield* series('kafka_consumergroup_members', 'Members of a group', groups, ({ labels, members }) => [
-      [labels, members],
-    ])
-    yield* series('kafka_consumergroup_lag_sum', 'Records of a topic that are not committed', groups, ({ topics }) =>
+    yield* series('kafka_consumergroup_members', groups, ({ labels, members }) => [[labels, members]])
+    yield* series('kafka_consumergroup_lag_sum', groups, ({ topics }) =>
       topics.flatMap(({ labels, sum: lag }) => (lag === null ? [] : [[labels, lag]])),
     )
-    yield* series(
-      'ottla_group_lag_seconds',
-      'How long the oldest record waits that is not committed',
-      groups,
-      (group) => {
-        const known = group.topics.filter((topic) => topic.sum !== null)
-        return known.length === 0
-          ? []
-          : [[group.labels, Math.max(...known.map(({ waitingSeconds }) => waitingSeconds))]]
-      },
-    )
+    yield* series('ottla_group_lag_seconds', groups, (group) => {
+      const known = group.topics.filter((topic) => topic.sum !== null)
+      return known.length === 0 ? [] : [[group.labels, Math.max(...known.map(({ waitingSeconds }) => waitingSeconds))]]
+    })
     if (!this.#options.byPartition()) return
     const topics = groups.flatMap((group) => group.topics)
-    yield* series('kafka_consumergroup_current_offset', 'Committed offset', topics, ({ labels, offsets }) =>
+    yield* series('kafka_consumergroup_current_offset', topics, ({ labels, offsets }) =>
       offsets.map(([index, committed]) => [`${labels},partition="${index}"`, committed]),
     )
-    yield* series('kafka_consumergroup_lag', 'Records that are not committed', topics, ({ labels, offsets }) =>
+    yield* series('kafka_consumergroup_lag', topics, ({ labels, offsets }) =>
       offsets.flatMap(([index, , lag]) => (lag === null ? [] : [[`${labels},partition="${index}"`, lag]])),
     )
   }
@@ -140,12 +132,11 @@ export class TopicMetrics {
 
 /** All samples of a metric stand together. */
 function* series<T>(
-  name: string,
-  help: string,
+  name: MetricName,
   rows: readonly T[],
   samplesOf: (row: T) => readonly (readonly [labels: string, value: number])[],
 ): Generator<string, void, void> {
-  yield head(name, 'gauge', help)
+  yield metricHead(name)
   for (const row of rows)
     yield samplesOf(row)
       .map(([labels, value]) => `${name}{${labels}} ${value}\n`)

@@ -19,7 +19,7 @@ import { CommandError, NotFoundError } from '../exit-codes.ts'
 interface CreationOptions extends BrokerOptions {
   readonly as?: string
   readonly replicationFactor?: number
-  readonly config?: readonly string[]
+  readonly set?: readonly string[]
   readonly skipLost?: boolean
   readonly dryRun?: boolean
   readonly json?: boolean
@@ -101,8 +101,8 @@ async function attachmentOf(
   }
 }
 
-function givenConfigs({ config = [] }: CreationOptions): Record<string, string> {
-  return Object.fromEntries(config.map(parsePair))
+function givenConfigs({ set = [] }: CreationOptions): Record<string, string> {
+  return Object.fromEntries(set.map(parsePair))
 }
 
 export async function restore(

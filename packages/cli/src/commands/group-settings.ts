@@ -21,10 +21,9 @@ export async function show(
 export async function alter(
   context: CommandContext,
   name: string,
-  options: BrokerOptions & { set?: readonly string[]; config?: readonly string[]; unset?: readonly string[] },
+  options: BrokerOptions & { set?: readonly string[]; unset?: readonly string[] },
 ): Promise<void> {
-  const { set = [], config = [], unset = [] } = options
-  const changes = changesOf({ set: [...set, ...config], unset })
+  const changes = changesOf(options)
   await using client = await context.openClient(options.bootstrap)
   const alteration = { resource: { type: 'group', name }, changes } as const
   await alterConfigs(context, client, alteration)

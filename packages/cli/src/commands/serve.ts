@@ -9,7 +9,7 @@ import { resolveBootstrap } from '../named-clusters.ts'
 
 interface ServeOptions extends BrokerOptions {
   readonly listen: string
-  readonly config?: string
+  readonly configFile?: string
   readonly set?: readonly string[]
 }
 
@@ -24,7 +24,7 @@ export async function serve(context: CommandContext, name: string, options: Serv
     throw new UsageError('Cannot serve with OAUTHBEARER: callers authenticate with a password, so use PLAIN or SCRAM')
   }
   const { host, port } = addressOf(options.listen)
-  const ofFile = options.config === undefined ? [] : await settingsIn(context, options.config)
+  const ofFile = options.configFile === undefined ? [] : await settingsIn(context, options.configFile)
   const settings = Object.fromEntries([...ofFile, ...(options.set ?? []).map(parsePair)])
   // Callers authenticate as themselves. The command's own credentials only check here that the cluster can be reached.
   await (await context.openClient(options.bootstrap))[Symbol.asyncDispose]()

@@ -31,7 +31,7 @@ const COPIES = 3
 export interface CreateOptions extends BrokerOptions {
   readonly partitions?: number
   readonly replicationFactor?: number
-  readonly config?: readonly string[]
+  readonly set?: readonly string[]
   /** The brokers of a cluster whose topics of the same names are taken as the model. */
   readonly like?: string
   readonly likeConfig?: string
@@ -46,7 +46,7 @@ export async function create(context: CommandContext, names: readonly string[], 
     ...(partitions === undefined ? {} : { partitions }),
     ...(replicationFactor === undefined ? {} : { replicationFactor }),
   }
-  const configs = Object.fromEntries((options.config ?? []).map(parsePair))
+  const configs = Object.fromEntries((options.set ?? []).map(parsePair))
   const { signal } = context
   const asked = names.map((name) => ({ name, configs, ...sizes }))
   const topics = await modelled(context, client, { topics: asked, options })

@@ -6,7 +6,7 @@
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
-import { counter } from '@ottla/base/metrics'
+import { family, type MetricDefinition } from '@ottla/base/metrics'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
 import type { Timer, Timers } from '@ottla/base/time'
 import {
@@ -30,6 +30,16 @@ const METRICS_MS_MAX = 1_000
 /** How long a shutdown waits for the answers to changes. A caller without an answer cannot know whether to retry. */
 export const DRAIN_MS_MAX = 2_000
 const NO_BODY = new Uint8Array()
+
+/** What the host reports for every service, after the prefix `ottla_SERVICE_`. */
+export const HOST_METRICS = {
+  http_requests_total: {
+    type: 'counter',
+    help: 'HTTP requests to the service.',
+    labels: { status: 'HTTP status code' },
+  },
+  thread_failures_total: { type: 'counter', help: 'Failures of the thread of the service.' },
+} as const satisfies Record<string, MetricDefinition>
 
 export interface ServiceThreadOptions {
   readonly config: ServiceConfig
@@ -97,8 +107,8 @@ export class ServiceThread implements AsyncDisposable {
     const prefix = `ottla_${this.config.name}`
     const requests = Array.from(this.#countsByStatus, ([status, count]) => [{ status: `${status}` }, count] as const)
     const own =
-      counter(`${prefix}_http_requests_total`, 'HTTP requests to the service, by status.', requests) +
-      counter(`${prefix}_thread_failures_total`, 'How often the thread of the service has failed.', this.#failures)
+      family(`${prefix}_http_requests_total`, HOST_METRICS.http_requests_total, requests) +
+      family(`${prefix}_thread_failures_total`, HOST_METRICS.thread_failures_total, this.#failures)
     if (this.#thread === null) return own
     const id = ++this.#lastId
     const timeout = this.#options.timers.after(METRICS_MS_MAX, () => this.#resolve({ kind: 'end', id }))

@@ -7,7 +7,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/acls',
-    summary: 'The access control lists. 409 with SECURITY_DISABLED if the brokers do not control access',
+    summary: 'List the ACLs. Returns 409 with SECURITY_DISABLED if the brokers have no authorizer',
     gives: 'AclEntry[]',
     answer: async (_, { client }) =>
       (await listAcls(client)).map(
@@ -25,7 +25,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/users',
-    summary: 'The users that log in by SCRAM',
+    summary: 'List the users with SCRAM credentials',
     gives: 'UserEntry[]',
     answer: async (_, { client }) => {
       const byName = Map.groupBy(await listUserCredentials(client), ({ user }) => user)
@@ -37,7 +37,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/quotas',
-    summary: 'What users and client ids may use',
+    summary: 'List the client quotas',
     gives: 'QuotaEntry[]',
     answer: async (_, { client }) =>
       (await listQuotas(client)).map(({ entity, values }): QuotaEntry => {

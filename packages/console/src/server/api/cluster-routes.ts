@@ -10,14 +10,14 @@ export const CLUSTER_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/cluster',
-    summary: 'The cluster, its brokers, and what is wrong',
+    summary: 'Describe the cluster, its brokers and its current problems',
     gives: 'ClusterOverview',
     answer: async (_, context) => await context.memory.shared('overview', () => overview(context)),
   },
   {
     method: 'GET',
     path: '/mirrors',
-    summary: 'The topics that links copy from other clusters',
+    summary: 'List the topics that cluster links mirror',
     gives: 'MirrorSummary[]',
     answer: async (_, { client, memory }) => await memory.shared('mirrors', async () => await mirrors(client)),
   },

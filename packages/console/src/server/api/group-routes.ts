@@ -12,14 +12,14 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/groups',
-    summary: `All groups that the caller may see, by name. With more than ${FIGURES_MAX} groups their figures are null`,
+    summary: `List the groups that the caller may describe, by name. With more than ${FIGURES_MAX} groups their statistics are null`,
     gives: 'GroupSummary[]',
     answer: async (_, context) => await summaries(context),
   },
   {
     method: 'GET',
     path: '/groups-behind',
-    summary: 'How many groups do not keep up, and which are furthest behind. Each call counts some more of many groups',
+    summary: 'Count the lagging groups, and list those that lag most. With many groups, each call examines some more',
     gives: 'GroupsBehind',
     answer: async (_, { client, memory }) =>
       await memory.shared('groups-behind', () => memory.groups.look({ client, memory })),
@@ -27,8 +27,8 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/group-figures',
-    summary: `Members, lag and verdict of at most ${FIGURES_MAX} groups`,
-    query: { name: 'A group; may be repeated' },
+    summary: `Get the members, lag and health of at most ${FIGURES_MAX} groups`,
+    query: { name: 'A group id; may be repeated' },
     gives: 'GroupSummary[]',
     answer: async ({ query }, context) => {
       const names = query.getAll('name')
@@ -39,21 +39,21 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/groups/{name}',
-    summary: 'A group with its members, and its offsets by partition',
+    summary: 'Describe a group with its members and its offsets by partition',
     gives: 'Group',
     answer: async ({ part }, context) => await describe(context, part('name')),
   },
   {
     method: 'DELETE',
     path: '/groups/{name}',
-    summary: 'Delete a group without members, with its offsets',
+    summary: 'Delete an empty group and its offsets',
     answer: async ({ part }, { client }) => orThrow((await deleteGroups(client, [part('name')]))[0]),
   },
   {
     method: 'GET',
     path: '/groups/{name}/lag',
-    summary: 'The lag of each partition over time, minute by minute, or in larger steps if there are thousands',
-    query: { minutes: `How far to go back: ${MINUTES_MAX} if it is missing, and at most` },
+    summary: 'Get the lag history of each partition, by minute, or in larger steps for thousands of partitions',
+    query: { minutes: `The length of the history. Default and maximum: ${MINUTES_MAX}` },
     gives: 'LagHistory',
     answer: async ({ part, query }, context) => {
       const minutes = wholeOf(query.get('minutes') ?? String(MINUTES_MAX), 'The number of minutes')
@@ -63,7 +63,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/groups/{name}/jobs',
-    summary: 'How many jobs of a queue, or records of a share group, are waiting, active, delayed and dead',
+    summary: 'Count the waiting, active, delayed and dead jobs of a queue, or records of a share group',
     gives: 'JobCounts',
     answer: async ({ part }, { client }) => {
       const options = { timeoutMs: GROUP_MS_MAX }
@@ -74,14 +74,14 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/groups/{name}/jobs/retry',
-    summary: 'Move the dead jobs of a queue back into it, each once',
+    summary: 'Retry the dead jobs of a queue, each once',
     gives: 'RetriedJobs',
     answer: async ({ part }, { client, signal }) => await retryDeadJobs(client, part('name'), { signal }),
   },
   {
     method: 'POST',
     path: '/groups/{name}/offsets/plan',
-    summary: 'Say where offsets would go. Changes nothing',
+    summary: 'Preview an offset reset. Changes nothing',
     takes: 'OffsetMove',
     gives: 'OffsetPlan',
     changes: false,
@@ -90,7 +90,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/groups/{name}/offsets',
-    summary: 'Move offsets of a group without members. The answer says where they are now',
+    summary: 'Reset the offsets of an empty group. Returns the new offsets',
     takes: 'OffsetChange',
     gives: 'OffsetPlan',
     answer: async ({ part, body }, { client }) => {

@@ -12,7 +12,7 @@ export function openApi(routes: readonly Route[]): Json {
     info: {
       title: 'Ottla',
       version: VERSION,
-      description: 'What the console in the browser does, a script can do: with the rights of its user.',
+      description: 'Scripts can do everything that the console does, with the permissions of the authenticated user.',
     },
     // Relative to this description, so that it is right behind a proxy too.
     servers: [{ url: './' }],
@@ -43,8 +43,8 @@ function operation(route: Route): [string, Json] {
       parameters: [...inPath, ...inQuery],
       ...(takes === undefined ? {} : { requestBody: { required: true, ...content(takes) } }),
       responses: {
-        [isEmpty ? '204' : '200']: { description: isEmpty ? 'Done' : 'The answer', ...answer },
-        default: { description: 'It was refused, or has failed', ...content('ApiError') },
+        [isEmpty ? '204' : '200']: { description: isEmpty ? 'Done' : 'Success', ...answer },
+        default: { description: 'The request was rejected or failed', ...content('ApiError') },
       },
     },
   ]

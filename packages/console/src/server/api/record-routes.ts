@@ -37,26 +37,27 @@ const TOPIC_MS_MAX = 1_000
 /** What both routes of a search understand. */
 const SEARCH_QUERY = {
   from: 'newest (default), oldest, time:MS or offset:N',
-  partition: 'A partition; may be repeated. All if it is missing',
-  search: 'A text in the key, the value or a header',
-  key: 'A text in the key',
-  value: 'A text in the value',
-  header: 'A text in the name or the value of a header',
-  field: 'A field of a JSON value, as customer.id=17; may be repeated',
-  exactKey: 'The whole key',
-  column: 'The path of a JSON field that each record shall have, also if its value is cut; may be repeated',
-  limit: `The most records to show: ${LIMIT_DEFAULT} if it is missing, at most ${LIMIT_MAX}`,
+  partition: 'A partition; may be repeated. Default: all',
+  search: 'Text to find in the key, the value or a header',
+  key: 'Text to find in the key',
+  value: 'Text to find in the value',
+  header: 'Text to find in the name or the value of a header',
+  field: 'A field of a JSON value, for example customer.id=17; may be repeated',
+  exactKey: 'The exact key',
+  column: 'The path of a JSON field to return for each record, even if the value is truncated; may be repeated',
+  limit: `The maximum number of records. Default: ${LIMIT_DEFAULT}; at most ${LIMIT_MAX}`,
 }
 
 export const RECORD_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics/{name}/records',
-    summary: 'Search the records of a topic: a JSON value in each line, at last the end',
+    summary: 'Search the records of a topic. Returns one JSON value per line; the last one marks the end',
     query: {
       ...SEARCH_QUERY,
-      cursor: 'From the end of an earlier answer: go on there. Send a long one to /topics/{name}/records/search',
-      live: 'true: show what arrives from now on, without an end',
+      cursor:
+        'Continue from the cursor at the end of a previous response. POST a long cursor to /topics/{name}/records/search',
+      live: 'true: stream new records indefinitely',
     },
     gives: 'RecordLine',
     answer: (call, context) => searchLines(call, context),
@@ -64,7 +65,7 @@ export const RECORD_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/topics/{name}/records/search',
-    summary: 'Go on with a search, from the cursor at the end of an earlier answer. Changes nothing',
+    summary: 'Continue a search from the cursor at the end of a previous response. Changes nothing',
     query: SEARCH_QUERY,
     takes: 'SearchCursor',
     gives: 'RecordLine',
@@ -74,7 +75,7 @@ export const RECORD_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics/{name}/records/{partition}/{offset}',
-    summary: 'One record with all of its bytes',
+    summary: 'Get one record, untruncated',
     gives: 'RecordRow',
     answer: async ({ part }, context) => {
       const [partition, offset] = [wholeOf(part('partition'), 'The partition'), wholeOf(part('offset'), 'The offset')]
@@ -90,7 +91,7 @@ export const RECORD_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/topics/{name}/records',
-    summary: 'Send a record',
+    summary: 'Produce a record',
     takes: 'NewRecord',
     gives: 'RecordPlace',
     answer: async ({ part, body }, { client }) => await send(client, part('name'), objectOf(body)),

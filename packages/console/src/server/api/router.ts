@@ -11,7 +11,7 @@ import { RECORD_ROUTES } from './record-routes.ts'
 import type { ApiCall, ApiContext, Route } from './route.ts'
 import { TOPIC_ROUTES } from './topic-routes.ts'
 
-const API = '/api/v1'
+export const API = '/api/v1'
 /** At a time, for all users. Each takes several times the memory of its record, and others wait. */
 const OPENED_RECORDS_MAX = 8
 
@@ -19,7 +19,7 @@ export const ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/openapi.json',
-    summary: 'This description',
+    summary: 'Get the OpenAPI description of this API',
     answer: async () => openApi(ROUTES),
   },
 

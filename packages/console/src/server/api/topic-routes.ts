@@ -23,8 +23,8 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics',
-    summary: 'All topics that the caller may see, by name',
-    query: { internal: 'true: with the topics that the brokers made for themselves' },
+    summary: 'List the topics that the caller may describe, by name',
+    query: { internal: 'true: include internal topics' },
     gives: 'TopicSummary[]',
     answer: async ({ query }, context) => {
       const topics = await allTopics(context)
@@ -53,7 +53,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topic-figures',
-    summary: `Sizes and counts of at most ${FIGURES_MAX} topics`,
+    summary: `Get the sizes and record counts of at most ${FIGURES_MAX} topics`,
     query: { name: 'A topic; may be repeated' },
     gives: 'TopicFigures[]',
     answer: async ({ query }, context) => {
@@ -65,7 +65,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics/{name}',
-    summary: 'A topic with its partitions',
+    summary: 'Describe a topic with its partitions',
     gives: 'Topic',
     answer: async ({ part }, context) => await describe(context, part('name')),
   },
@@ -78,7 +78,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics/{name}/groups',
-    summary: 'The groups that have committed offsets for the topic',
+    summary: 'List the groups that have committed offsets for the topic',
     gives: 'TopicGroup[]',
     answer: async ({ part }, { client, memory }) =>
       await memory.shared(`groups of ${part('name')}`, () => groupsOfTopic(client, part('name'))),
@@ -97,15 +97,15 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/topics/{name}/oldest',
-    summary: 'The time of the oldest record',
+    summary: 'Get the timestamp of the oldest record',
     gives: 'OldestRecord',
     answer: async ({ part }, context) => ({ timestampMs: await oldestRecordMs(context, part('name')) }),
   },
   {
     method: 'GET',
     path: '/topics/{name}/deletions',
-    summary: 'Say which records would be deleted, because they are older than a time. Changes nothing',
-    query: { before: 'The time, in milliseconds since 1970' },
+    summary: 'Preview the deletion of the records that are older than a timestamp. Changes nothing',
+    query: { before: 'The timestamp, in milliseconds since the Unix epoch' },
     gives: 'DeletionPlan',
     answer: async ({ part, query }, { client }) =>
       await planDeletion(client, part('name'), wholeOf(query.get('before') ?? '', 'The time')),
@@ -113,7 +113,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/topics/{name}/deletions',
-    summary: 'Delete the oldest records of partitions, as a plan says',
+    summary: 'Delete the oldest records of partitions, according to a preview',
     takes: 'Deletion',
     answer: async ({ part, body }, { client }) => await carryOutDeletion(client, part('name'), body),
   },
@@ -128,7 +128,7 @@ function settingRoutes(type: 'topic' | 'broker', path: string): Route[] {
     {
       method: 'GET',
       path: `${path}/settings`,
-      summary: `All settings of a ${type}, with their source and explanation`,
+      summary: `List the settings of a ${type}, with their source and documentation`,
       gives: 'Setting[]',
       answer: async ({ part }, { client }) => {
         const [found] = await describeConfigs(client, [resourceOf(part)], { explained: true })
@@ -139,7 +139,7 @@ function settingRoutes(type: 'topic' | 'broker', path: string): Route[] {
     {
       method: 'PATCH',
       path: `${path}/settings`,
-      summary: `Change settings of a ${type}; null restores the default. Others stay as they are`,
+      summary: `Change settings of a ${type}; null restores the default. Other settings are unchanged`,
       takes: 'SettingChanges',
       answer: async ({ part, body }, { client }) => {
         const changes = Object.entries(objectOf(body)).map(([name, value]) => {

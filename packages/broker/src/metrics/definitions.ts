@@ -1,0 +1,293 @@
+/**
+ * The definition of every metric of a broker. `/metrics` and docs/reference/metrics.md are both written from these tables, and
+ * `metric` accepts no other name. Names follow Prometheus' conventions. The help names Kafka's metric where there is one.
+ */
+import { family, head, type MetricDefinition, type Values } from '@ottla/base/metrics'
+
+type Labels = Readonly<Record<string, string>>
+
+const counter = (help: string, labels: Labels = {}): MetricDefinition => ({ type: 'counter', help, labels })
+const gauge = (help: string, labels: Labels = {}): MetricDefinition => ({ type: 'gauge', help, labels })
+const histogram = (help: string, labels: Labels = {}): MetricDefinition => ({ type: 'histogram', help, labels })
+
+const API = { api: '' }
+const DIRECTORY = { path: 'log directory' }
+const TOPIC = { topic: '' }
+const QUANTILE = { quantile: '0.5, 0.99, 0.999' }
+const POOL = { share: 'memory pool: request frames, replies' }
+const MIRROR = { link: '', topic: '' }
+const SHARE_PARTITION = { group: '', topic: '', partition: 'only with metrics.partitions=true' }
+const REMOTE_OPERATION = { topic: '', operation: 'copy, fetch, delete' }
+
+const REQUESTS = {
+  ottla_requests_total: counter('Requests received.', API),
+  ottla_request_failures_total: counter('Requests whose handler failed.', API),
+  ottla_request_duration_seconds: histogram('Time from the last byte of a request to its response.', API),
+  ottla_request_latency_milliseconds: {
+    type: 'summary',
+    help: 'Time from the last byte of a request to its response, as quantiles since the start.',
+    labels: { ...API, ...QUANTILE },
+  },
+  ottla_throttled_requests_total: counter('Requests after which a quota throttled the client (throttle-time).', API),
+  ottla_connections: gauge('Open client connections.'),
+  ottla_refused_connections_total: counter('Connections that were refused because of a connection limit.'),
+  ottla_authentications_total: {
+    ...counter('Authentication attempts (successful-authentication-total, failed-authentication-total).', {
+      outcome: 'accepted, refused',
+    }),
+    deprecatedName: 'ottla_logins_total',
+  },
+  ottla_fetch_sessions: gauge('Incremental fetch sessions.'),
+} as const
+
+const REPLICATION = {
+  ottla_partitions: gauge('Partitions with a replica on this broker.'),
+  ottla_offline_partitions: gauge('Partitions whose log has failed on this broker.'),
+  ottla_under_replicated_partitions: gauge('Partitions that this broker leads and whose ISR lacks a replica.'),
+  ottla_under_min_isr_partitions: gauge(
+    'Partitions that this broker leads and whose ISR is below min.insync.replicas. They reject acks=all.',
+  ),
+  ottla_leaderless_partitions: gauge('Partitions with a replica on this broker that have no leader.'),
+  ottla_throttled_replication_bytes_total: counter('Bytes replicated for throttled replicas.', {
+    role: 'leader, follower',
+  }),
+  ottla_active_controller: gauge('1 on the active controller, otherwise 0 (ActiveControllerCount).'),
+  ottla_isr_changes_total: counter('ISR changes that the controller made (IsrShrinksPerSec, IsrExpandsPerSec).', {
+    change: 'shrink, expand',
+  }),
+  ottla_unclean_elections_total: counter(
+    'Unclean leader elections. Each may have lost records (UncleanLeaderElectionsPerSec).',
+  ),
+  ottla_unclean_recoveries_total: counter('Leaders elected by comparing logs after unclean shutdowns.', {
+    outcome: 'complete, timeout',
+  }),
+}
+
+const STORAGE = {
+  ottla_log_bytes: gauge('Size of the segments of all logs.'),
+  ottla_log_syncs_total: counter('Fsyncs of files and directories.'),
+  ottla_log_sync_failures_total: counter('Fsyncs that failed.'),
+  ottla_log_deleted_segments_total: counter('Segments deleted by retention.', { reason: 'start_offset, size, time' }),
+  ottla_log_deleted_bytes_total: counter('Size of the segments deleted by retention.'),
+  ottla_log_removals_waiting: gauge('Deleted segments and topics whose files are not removed yet.'),
+  ottla_disk_free_bytes: gauge('Free space on the disk of the log directory.', DIRECTORY),
+  ottla_disk_total_bytes: gauge('Size of the disk of the log directory.', DIRECTORY),
+  ottla_log_directory_cordoned: gauge(
+    '1 if the log directory accepts no new partitions (LogDirectoryCordoned).',
+    DIRECTORY,
+  ),
+  ottla_truncated_records_bytes: gauge(
+    'Size of the saved records that replicas truncated although they may have been committed.',
+    { ...DIRECTORY, reason: 'committed, possibly-committed, unclean-election' },
+  ),
+  ottla_journal_bytes: gauge('Size of the journal.', DIRECTORY),
+  ottla_journal_capacity_bytes: gauge(
+    'Maximum size of the journal, excluding the files that offline partitions retain.',
+    DIRECTORY,
+  ),
+  ottla_journal_checkpoint_seconds: gauge(
+    'Duration of the last checkpoint, which fsyncs every log with batches in the journal.',
+    DIRECTORY,
+  ),
+  ottla_journal_full_seconds_total: counter('Time that producers waited for space in the journal.', DIRECTORY),
+  ottla_journal_fallbacks_total: counter('Fsyncs of the files of a log instead of the journal.', {
+    ...DIRECTORY,
+    reason: 'large, metadata, error',
+  }),
+  ottla_journal_errors_total: counter('Failed operations on journal files.', DIRECTORY),
+  ottla_journal_offline_partitions: gauge('Offline partitions that still need the journal.', DIRECTORY),
+}
+
+const COMPACTION = {
+  ottla_cleaner_runs_total: counter('Completed log compactions.'),
+  ottla_cleaner_failures_total: counter('Failed log compactions.'),
+  ottla_cleaner_read_bytes_total: counter('Bytes read by compaction.'),
+  ottla_cleaner_written_bytes_total: counter('Bytes written by compaction.'),
+  ottla_cleaner_records_read_total: counter('Records read by compaction.'),
+  ottla_cleaner_records_kept_total: counter('Records retained by compaction.'),
+  ottla_cleaner_dirty_ratio_max: gauge('Dirty ratio of the dirtiest log (max-dirty-percent).'),
+  ottla_cleaner_uncleanable_partitions: gauge('Partitions that cannot be compacted (uncleanable-partitions-count).'),
+  ottla_cleaner_partitions_retaining_tombstones: {
+    ...gauge('Partitions that retain expired tombstones for out-of-sync replicas.'),
+    deprecatedName: 'ottla_cleaner_partitions_keeping_deletions',
+  },
+}
+
+const GROUP = { consumergroup: '' }
+
+const TOPICS_AND_GROUPS = {
+  ottla_topic_bytes_total: counter('Bytes from producers and to consumers (BytesInPerSec, BytesOutPerSec).', {
+    ...TOPIC,
+    direction: 'in, out',
+  }),
+  kafka_topic_partition_current_offset: gauge(
+    'High watermark of a partition that this broker leads. Only with metrics.partitions=true.',
+    { ...TOPIC, partition: '' },
+  ),
+  ottla_groups: gauge('Groups that this broker coordinates.'),
+  ottla_committed_offsets: gauge('Committed offsets of the groups that this broker coordinates.'),
+  kafka_consumergroup_members: gauge('Members of the group.', GROUP),
+  kafka_consumergroup_lag_sum: gauge('Consumer lag on a topic, in records.', { ...GROUP, ...TOPIC }),
+  kafka_consumergroup_lag: gauge('Consumer lag on a partition, in records. Only with metrics.partitions=true.', {
+    ...GROUP,
+    ...TOPIC,
+    partition: '',
+  }),
+  kafka_consumergroup_current_offset: gauge('Committed offset. Only with metrics.partitions=true.', {
+    ...GROUP,
+    ...TOPIC,
+    partition: '',
+  }),
+  ottla_group_lag_seconds: gauge('Estimated age of the oldest record that the group has not committed.', GROUP),
+}
+
+const SHARE_GROUPS = {
+  ottla_share_sessions: gauge('Open share sessions (ShareSessionsCount).'),
+  ottla_share_records: gauge('In-flight records (InFlightMessageCount).', {
+    ...SHARE_PARTITION,
+    state: 'locked, waiting, delayed',
+  }),
+  ottla_share_batches: gauge('In-flight batches (InFlightBatchCount).', SHARE_PARTITION),
+  ottla_share_acknowledgements_total: counter('Acknowledged records (RecordAcknowledgementsPerSec).', {
+    type: 'accept, release, reject, renew, unprocessed',
+  }),
+  ottla_share_lock_timeouts_total: counter('Records whose acquisition lock expired (AcquisitionLockTimeoutPerSec).'),
+  ottla_share_deleted_records_total: counter('Unfinished records that retention or DeleteRecords removed.'),
+  ottla_share_stalls_total: counter('Times that a share-partition reached the limit on scattered unfinished records.'),
+  ottla_share_lock_limits_total: counter('Times that a share-partition reached share.partition.max.record.locks.'),
+  ottla_share_index_coarsenings_total: counter('Times that a full index of delayed records merged its ranges.'),
+  ottla_share_dead_letters_total: counter(
+    'Records written to a dead-letter topic (DeadLetterQueueRecordCount), and records in failed writes.',
+    { outcome: 'written, failed' },
+  ),
+  ottla_share_load_seconds: histogram('Time to load the state of a share-partition (PartitionLoadTimeMs).'),
+  ottla_share_read_seconds: histogram('Time for which a fetch holds the lock of a share-partition (FetchLockTimeMs).'),
+  ottla_share_read_ratio: histogram('Fraction of time for which the fetch lock is held (FetchLockRatio).'),
+  ottla_share_acquire_seconds: histogram(
+    'Time from the start of a fetch until it acquires records (TopicPartitionsAcquireTimeMs).',
+  ),
+  ottla_share_batch_records: histogram('Records in an acquired batch (InFlightBatchMessageCount).'),
+  ottla_share_fetched_partitions_ratio: histogram(
+    'Fraction of the partitions of a fetch that returned records (RequestTopicPartitionsFetchRatio).',
+  ),
+}
+
+const OBJECT_STORE = {
+  ottla_remote_lease_held: gauge('1 if this broker may upload to the object store and delete from it.'),
+  ottla_remote_bytes_total: counter('Bytes uploaded and fetched (RemoteCopyBytesPerSec, RemoteFetchBytesPerSec).', {
+    ...TOPIC,
+    operation: 'copy, fetch',
+  }),
+  ottla_remote_requests_total: counter(
+    'Operations on remote segments (RemoteCopyRequestsPerSec, RemoteFetchRequestsPerSec, RemoteDeleteRequestsPerSec).',
+    REMOTE_OPERATION,
+  ),
+  ottla_remote_errors_total: counter(
+    'Failed operations on remote segments (RemoteCopyErrorsPerSec, RemoteFetchErrorsPerSec, RemoteDeleteErrorsPerSec).',
+    REMOTE_OPERATION,
+  ),
+  ottla_remote_log_bytes: gauge('Remote size of the partitions that this broker leads (RemoteLogSizeBytes).', TOPIC),
+  ottla_remote_log_segments: gauge('Remote segments (RemoteLogMetadataCount).', TOPIC),
+  ottla_remote_copy_lag_bytes: gauge('Size of the closed segments not uploaded yet (RemoteCopyLagBytes).', TOPIC),
+  ottla_remote_copy_lag_segments: gauge('Closed segments not uploaded yet (RemoteCopyLagSegments).', TOPIC),
+  ottla_remote_full_partitions: gauge(
+    'Partitions that this broker leads and whose uploads wait for free space in the object store.',
+    TOPIC,
+  ),
+  ottla_remote_quarantined_objects: gauge('Quarantined objects, which no manifest lists.', TOPIC),
+  ottla_remote_quarantined_bytes: gauge('Size of the quarantined objects.', TOPIC),
+  ottla_remote_missing_offsets: gauge('Offsets that neither tier has, in partitions that this broker leads.', TOPIC),
+  ottla_diskless_objects_total: counter('Uploads of objects with records of diskless topics.', {
+    outcome: 'stored, failed',
+  }),
+  ottla_diskless_bytes_total: counter('Bytes uploaded for diskless topics.'),
+  ottla_diskless_waiting_bytes: gauge('Size of the records of diskless topics that await upload.'),
+  ottla_diskless_quarantined_objects: gauge('Objects of other broker processes that await deletion.'),
+  ottla_diskless_quarantined_bytes: gauge('Size of the objects of other broker processes that await deletion.'),
+  ottla_diskless_sweep_blocking_partitions: gauge(
+    'Partitions whose overdue merge blocks the deletion of shared objects.',
+  ),
+}
+
+const LINKS = {
+  ottla_mirror_lag_records: gauge('Records of the source topic that this broker has not replicated yet.', MIRROR),
+  ottla_mirror_lag_seconds: gauge('Time for which the mirror has been lagging behind the source topic.', MIRROR),
+  ottla_mirror_failed_partitions: gauge('Mirror partitions whose replication has stopped.', MIRROR),
+}
+
+const TELEMETRY = {
+  ottla_client_metrics_instances: gauge('Client instances that have requested their subscriptions (instance-count).'),
+  ottla_client_metrics_series: gauge('Series that clients have pushed and that the broker retains.'),
+  ottla_client_metrics_dropped_total: {
+    ...counter('Pushed values that were dropped because a limit on series was reached.'),
+    deprecatedName: 'ottla_client_metrics_left_out_total',
+  },
+  ottla_client_metrics_pushes_total: counter('Pushes of client metrics (plugin-export-count, throttle-count).', {
+    outcome: 'stored, throttled, refused',
+  }),
+}
+
+const PROCESS = {
+  ottla_background_task_failures: gauge('Current failures of a background task.', { task: '' }),
+  ottla_budget_used_bytes: gauge('Memory in use in a pool.', POOL),
+  ottla_budget_peak_bytes: gauge('Peak memory use of a pool.', POOL),
+  ottla_tail_bytes: gauge('Memory that caches the newest records of logs.'),
+  ottla_event_loop_delay_milliseconds: histogram('Delay of timers caused by a busy event loop.'),
+  ottla_event_loop_delay_since_start_milliseconds: gauge('Event loop delay, as quantiles since the start.', QUANTILE),
+  ottla_event_loop_turn_max_milliseconds: gauge('Longest event loop iteration since the previous scrape.'),
+  process_resident_memory_bytes: gauge('Resident memory.'),
+  process_cpu_seconds_total: counter('CPU time of all threads.'),
+  process_start_time_seconds: gauge('Start time of the process, in seconds since the Unix epoch.'),
+  process_open_fds: gauge('Open file descriptors, including sockets.'),
+  process_max_fds: gauge('Maximum number of open file descriptors.'),
+}
+
+/** The sections of the reference page, with what applies to all their metrics. */
+export const METRIC_SECTIONS = [
+  { title: 'Requests and connections', metrics: REQUESTS },
+  { title: 'Partitions, replication and the controller', metrics: REPLICATION },
+  { title: 'Logs, disks and the journal', metrics: STORAGE },
+  { title: 'Log compaction', metrics: COMPACTION },
+  {
+    title: 'Topics and consumer groups',
+    about:
+      'The `kafka_…` names are those of kafka_exporter. The coordinator of a group reports its lag for the partitions of which it has a replica.',
+    metrics: TOPICS_AND_GROUPS,
+  },
+  {
+    title: 'Share groups',
+    about: 'Reported by the leaders of the partitions, after the first request of a share consumer.',
+    metrics: SHARE_GROUPS,
+  },
+  {
+    title: 'Tiered storage and diskless topics',
+    about: 'Reported by brokers that have an object store and, for most, a topic that uses it.',
+    metrics: OBJECT_STORE,
+  },
+  { title: 'Cluster links', metrics: LINKS },
+  {
+    title: 'Client metrics',
+    about:
+      'Reported after the first telemetry request of a client (KIP-714). The metrics that clients push are named `org_apache_kafka_…` or `client_…`.',
+    metrics: TELEMETRY,
+  },
+  { title: 'Process', metrics: PROCESS },
+] as const
+
+type NamesOf<Section> = Section extends { readonly metrics: infer Metrics } ? keyof Metrics : never
+
+export type MetricName = NamesOf<(typeof METRIC_SECTIONS)[number]>
+
+const DEFINITIONS: ReadonlyMap<string, MetricDefinition> = new Map(
+  METRIC_SECTIONS.flatMap(({ metrics }) => Object.entries<MetricDefinition>(metrics)),
+)
+
+/** A metric with its samples, in Prometheus' text format. */
+export function metric(name: MetricName, values: Values): string {
+  return family(name, DEFINITIONS.get(name)!, values)
+}
+
+/** The HELP and TYPE lines, for a metric whose caller writes the samples. */
+export function metricHead(name: MetricName): string {
+  return head(name, DEFINITIONS.get(name)!)
+}

@@ -1,0 +1,242 @@
+/** The descriptions of broker settings. documentation.ts derives those of defaults and limits for topic and group settings. */
+export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
+  'add.partitions.to.txn.retry.backoff.max.ms':
+    'The maximum time for which a leader retries adding a partition to a transaction while the previous transaction completes.',
+  'add.partitions.to.txn.retry.backoff.ms': 'The backoff between attempts to add a partition to a transaction.',
+  'advertised.listeners': 'The addresses that the broker advertises to clients, if they differ from listeners.',
+  'allow.everyone.if.no.acl.found': 'Whether all principals may access a resource that has no ACL.',
+  'authorizer.class.name':
+    'Enables ACLs when set to org.apache.kafka.metadata.authorizer.StandardAuthorizer. Any other class is rejected.',
+  'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
+  'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
+  'broker.id': 'The older name of node.id.',
+  'broker.rack': 'The rack or availability zone of this broker. Replicas are spread across racks.',
+  'broker.session.timeout.ms': 'A broker is fenced when it has not renewed its lease for this time.',
+  'config.providers':
+    'The names of the config providers that resolve placeholders in values, such as secrets in files or environment variables.',
+  'connection.failed.authentication.delay.ms':
+    'The delay before a connection is closed after failed authentication. Must be below connections.max.idle.ms.',
+  'connections.max.idle.ms': 'An idle connection is closed after this time; negative for no limit.',
+  'connections.max.reauth.ms':
+    'The maximum lifetime of a SASL session, after which the client must re-authenticate; 0 for no limit.',
+  'console.masked.fields':
+    'The record fields whose values the console masks, such as password, *secret* or card.number.',
+  'console.read.only': 'Whether the console rejects all changes.',
+  'console.schema.registry.token': 'A bearer token for the schema registry, instead of a user and password.',
+  'console.schema.registry.url': 'The schema registry that the console uses to decode Avro and Protobuf records.',
+  'console.schema.registry.user.info': 'The credentials for the schema registry: USER:PASSWORD.',
+  'console.shown.fields': 'If not empty, the console masks the values of all other fields.',
+  'console.token':
+    'The password of the console on a cluster without authentication. Required for access from other machines.',
+  'controller.listener.names': 'The controller listeners of a Kafka configuration. Ottla does not open them.',
+  'controller.quorum.bootstrap.servers': 'More than one controller is rejected unless metadata.store names an etcd.',
+  'controller.quorum.voters': 'More than one controller is rejected unless metadata.store names an etcd.',
+  'controller.quota.window.num': 'The number of sample windows for the quota on partition mutations.',
+  'controller.quota.window.size.seconds': 'The duration of a sample window for the quota on partition mutations.',
+  'cordoned.log.dirs':
+    'Log directories that accept no new partitions, or * for all. A broker whose directories are all cordoned is assigned no new replicas, and keeps its current ones.',
+  'default.replication.factor':
+    'The replication factor of a topic that is created without one. If not set: one replica on each machine, up to three.',
+  'delegation.token.expiry.check.interval.ms': 'How often expired delegation tokens are removed.',
+  'delegation.token.expiry.time.ms': 'How long a delegation token is valid until it must be renewed.',
+  'delegation.token.max.lifetime.ms': 'The maximum lifetime of a delegation token, including renewals.',
+  'delegation.token.secret.key':
+    'The secret that signs delegation tokens, and enables them. Must be the same on all brokers.',
+  'delete.topic.enable': 'Whether topics can be deleted.',
+  'diskless.cache.bytes':
+    'The size of the local disk cache for records of diskless topics that the broker has written or read. It saves reads from the object store.',
+  'diskless.merge.interval.ms':
+    'How often the records of diskless topics are merged into tiered storage, which stores each partition separately.',
+  'diskless.upload.bytes': 'The records of diskless topics are uploaded when a broker has buffered this many bytes.',
+  'diskless.upload.interval.ms': 'How long the records of diskless topics are buffered before they are uploaded.',
+  'errors.deadletterqueue.auto.create.topics.enable': 'Whether a missing dead-letter topic is created automatically.',
+  'errors.deadletterqueue.topic.name.prefix': 'The prefix that the names of dead-letter topics must have.',
+  'fetch.max.bytes': 'The maximum size of a fetch response. A single larger batch is still returned.',
+  'follower.replication.throttled.rate':
+    'The maximum rate, in bytes per second, at which this broker fetches throttled replicas.',
+  'group.consumer.assignors':
+    'The server-side assignors of consumer groups: uniform, range or both. The first is the default.',
+  'group.consumer.max.size': 'The maximum number of members of a consumer group (KIP-848).',
+  'group.consumer.migration.policy':
+    'The directions in which a group with members may convert between the classic and the consumer protocol.',
+  'group.consumer.regex.refresh.interval.ms': 'How often the regular expressions of subscriptions are resolved again.',
+  'group.coordinator.rebalance.protocols': 'The enabled rebalance protocols.',
+  'group.initial.rebalance.delay.ms': 'How long a new classic group waits for more members before its first rebalance.',
+  'group.max.session.timeout.ms': 'The maximum session timeout that a member of a classic group may request.',
+  'group.max.size': 'The maximum number of members of a classic group.',
+  'group.min.session.timeout.ms': 'The minimum session timeout that a member of a classic group may request.',
+  'group.share.max.share.sessions': 'The maximum number of share sessions on a broker.',
+  'group.share.max.size': 'The maximum number of members of a share group.',
+  'group.streams.max.size': 'The maximum number of members of a streams group.',
+  'inter.broker.listener.name': 'The listener that other brokers connect to.',
+  'internal.remote.log.chapter.segments':
+    'The number of segments in one page of the manifest of a tiered partition. For tests.',
+  'leader.imbalance.check.interval.seconds':
+    'How often the controller checks for partitions that their preferred replica does not lead.',
+  'leader.replication.throttled.rate':
+    'The maximum rate, in bytes per second, at which this broker serves throttled replicas.',
+  'listener.security.protocol.map': 'The security protocol of each listener name.',
+  listeners: 'The addresses that the broker listens on: NAME://host:port, with an empty host for all interfaces.',
+  'log.cleaner.backoff.ms': 'How long the log cleaner waits when there is no log to compact.',
+  'log.cleaner.dedupe.buffer.size':
+    'The memory for the offset map of compaction. The default is reduced in a process with little memory.',
+  'log.cleaner.enable': 'Whether the log cleaner compacts topics with cleanup.policy=compact.',
+  'log.cleaner.io.buffer.load.factor': 'The maximum load factor of the offset map. A value above 1 is a percentage.',
+  'log.cleaner.io.buffer.size': 'The memory for the read and write buffers of the log cleaner.',
+  'log.cleaner.io.max.bytes.per.second': 'The maximum combined read and write rate of the log cleaner.',
+  'log.cleaner.threads':
+    'Divides the memory of the log cleaner, as in Kafka; one thread compacts regardless. 0 pauses compaction.',
+  'log.dir': 'The log directory, if log.dirs is not set.',
+  'log.dirs': 'The log directories, which hold the data of the broker.',
+  'log.flush.offset.checkpoint.interval.ms': 'How often the checkpoint files are written.',
+  'log.initial.task.delay.ms': 'The delay between startup and the first retention check.',
+  'log.journal':
+    'Whether small batches of all partitions of a log directory share one fsync, in a journal file. If not set: true when the feature ottla.metadata is at level 4 or higher at startup, as in a new cluster.',
+  'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
+  'log.write.caching': 'The default of the topic setting write.caching. It does not apply to __transaction_state.',
+  'max.connection.creation.rate': 'The maximum number of new connections per second.',
+  'max.connections': 'The maximum number of open connections.',
+  'max.connections.per.ip': 'The maximum number of open connections from one IP address.',
+  'max.connections.per.ip.overrides': 'Overrides of max.connections.per.ip: address:limit.',
+  'max.incremental.fetch.session.cache.slots':
+    'The maximum number of fetch sessions. At least 100 are available to followers.',
+  'max.request.partition.size.limit': 'The maximum number of partitions in one DescribeTopicPartitions response.',
+  'metadata.store':
+    'Where the cluster metadata is stored: "embedded" in the log directory of this broker, or etcd://host:port,host:port/prefix.',
+  'metrics.partitions':
+    'Whether the metrics of topics and groups have a series for each partition, in addition to totals.',
+  'node.id':
+    'The id of this broker. If not set, it is read from the log directory; a new broker takes 1, or the next free id in a cluster.',
+  'num.partitions': 'The number of partitions of a topic that is created without one.',
+  'object.store':
+    'The object store for tiered and diskless topics: s3://BUCKET/PREFIX, or file:///PATH for a directory that all brokers share.',
+  'offset.metadata.max.bytes': 'The maximum size of the metadata of a committed offset.',
+  'offsets.commit.timeout.ms': 'How long the group coordinator waits for a write to be committed.',
+  'offsets.retention.check.interval.ms': 'How often expired offsets are removed.',
+  'offsets.retention.minutes':
+    'How long committed offsets are retained after a group becomes empty or unsubscribes from their topic.',
+  'offsets.topic.compression.codec': 'The compression of __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.',
+  'offsets.topic.num.partitions':
+    'The number of partitions of __consumer_offsets. Do not change it once the topic exists.',
+  'offsets.topic.replication.factor':
+    'The replication factor of __consumer_offsets. If not set, it grows as brokers join, up to three.',
+  'offsets.topic.segment.bytes': 'The segment size of __consumer_offsets.',
+  'principal.builder.class': 'A custom class is rejected when ACLs are enabled; use ssl.principal.mapping.rules.',
+  'process.roles': 'If set, it must be broker,controller: every broker can become the controller.',
+  'producer.id.expiration.ms': 'The state of an idempotent producer expires after this time without a write.',
+  'queued.max.request.bytes': 'The maximum total size of queued requests.',
+  'quota.window.num': 'The number of sample windows for client quotas.',
+  'quota.window.size.seconds': 'The duration of a sample window for client quotas.',
+  'remote.fetch.max.wait.ms': 'How long a fetch waits for a read from the object store.',
+  'remote.log.manager.copier.thread.pool.size':
+    'The number of tiered partitions whose uploads and deletions run concurrently.',
+  'remote.log.manager.copy.max.bytes.per.second': 'The maximum rate at which a broker uploads segments.',
+  'remote.log.manager.copy.quota.window.num':
+    'The number of sample windows for the limit on uploads to the object store.',
+  'remote.log.manager.copy.quota.window.size.seconds':
+    'The duration of a sample window for the limit on uploads to the object store.',
+  'remote.log.manager.fetch.max.bytes.per.second': 'The maximum rate at which a broker reads remote segments.',
+  'remote.log.manager.fetch.quota.window.num':
+    'The number of sample windows for the limit on reads from the object store.',
+  'remote.log.manager.fetch.quota.window.size.seconds':
+    'The duration of a sample window for the limit on reads from the object store.',
+  'remote.log.manager.task.interval.ms':
+    'How often the broker checks for segments to upload or delete, and renews the lease of the object store.',
+  'remote.log.reader.max.pending.tasks': 'The maximum number of queued reads from the object store.',
+  'remote.log.reader.threads': 'The maximum number of concurrent reads from the object store.',
+  'remote.log.storage.system.enable': 'Enables tiered storage. Requires object.store.',
+  'replica.alter.log.dirs.io.max.bytes.per.second':
+    "Accepted for Kafka's tools. It limits nothing, because replicas do not move between log directories.",
+  'replica.fetch.backoff.ms': 'How long a follower waits after a failed fetch.',
+  'replica.fetch.max.bytes':
+    'The maximum size that a follower fetches for one partition. A single larger batch is still returned.',
+  'replica.fetch.min.bytes':
+    'The minimum size of a response to a follower. For less, the leader waits up to replica.fetch.wait.max.ms.',
+  'replica.fetch.response.max.bytes':
+    'The maximum size of a response to a follower. A single larger batch is still returned.',
+  'replica.fetch.wait.max.ms':
+    'How long the leader may delay the response to a follower. At most replica.lag.time.max.ms.',
+  'replica.lag.time.max.ms': 'A follower that has not caught up with the leader for this time is removed from the ISR.',
+  'replica.selector.class':
+    'Enables fetching from followers when set to org.apache.kafka.common.replica.RackAwareReplicaSelector. Any other class is rejected.',
+  'replica.socket.timeout.ms': "The timeout of a follower's requests. At least replica.fetch.wait.max.ms.",
+  'replication.quota.window.num': 'The number of sample windows for replication throttles.',
+  'replication.quota.window.size.seconds': 'The duration of a sample window for replication throttles.',
+  'sasl.enabled.mechanisms':
+    'The enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. GSSAPI (Kerberos), the default of Kafka, is not supported.',
+  'sasl.jaas.config': 'Takes effect only with a prefix: listener.name.LISTENER.MECHANISM.sasl.jaas.config.',
+  'sasl.mechanism.inter.broker.protocol': 'The SASL mechanism between brokers.',
+  'sasl.oauthbearer.allow.unverified.audience':
+    'Whether tokens for any audience are accepted when sasl.oauthbearer.expected.audience is empty.',
+  'sasl.oauthbearer.allow.unverified.issuer':
+    'Whether tokens of any issuer are accepted, without a warning, when sasl.oauthbearer.expected.issuer is not set.',
+  'sasl.oauthbearer.clock.skew.seconds': 'The tolerated clock skew between the identity provider and the broker.',
+  'sasl.oauthbearer.expected.audience': 'The accepted values of the "aud" claim of a token.',
+  'sasl.oauthbearer.expected.issuer': 'The required value of the "iss" claim of a token.',
+  'sasl.oauthbearer.jwks.endpoint.refresh.ms': 'How often the JSON Web Key Set (JWKS) is reloaded.',
+  'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': 'The maximum backoff between attempts to load the JWKS.',
+  'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': 'The initial backoff between attempts to load the JWKS.',
+  'sasl.oauthbearer.jwks.endpoint.url': 'The URL of the JWKS with which the broker verifies tokens.',
+  'sasl.oauthbearer.jwt.validator.class':
+    "Kafka's own validator classes are accepted. Any other class is rejected on a listener with OAUTHBEARER.",
+  'sasl.oauthbearer.scope.claim.name': 'The claim that holds the scope of a token.',
+  'sasl.oauthbearer.sub.claim.name': 'The claim that holds the name of the principal.',
+  'sasl.server.max.receive.size':
+    'The maximum size of a request before SASL authentication completes; -1 for no limit.',
+  'security.inter.broker.protocol':
+    'The security protocol between brokers. Cannot be combined with inter.broker.listener.name.',
+  'share.coordinator.cold.partition.snapshot.interval.ms':
+    'How often the share coordinator writes snapshots of idle share-partitions.',
+  'share.coordinator.snapshot.update.records.per.snapshot':
+    'The number of update records between two snapshots of a share-partition.',
+  'share.coordinator.state.topic.compression.codec':
+    'The compression of __share_group_state: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.',
+  'share.coordinator.state.topic.min.isr': 'The min.insync.replicas of __share_group_state.',
+  'share.coordinator.state.topic.num.partitions':
+    'The number of partitions of __share_group_state. Do not change it once the topic exists.',
+  'share.coordinator.state.topic.prune.interval.ms': 'How often obsolete records are deleted from __share_group_state.',
+  'share.coordinator.state.topic.replication.factor':
+    'The replication factor of __share_group_state. If not set, it grows as brokers join, up to three.',
+  'share.coordinator.state.topic.segment.bytes': 'The segment size of __share_group_state.',
+  'share.coordinator.write.timeout.ms': 'How long the share coordinator waits for a write to be committed.',
+  'socket.listen.backlog.size': 'The maximum number of connections in the accept queue.',
+  'socket.request.max.bytes': 'The maximum size of a request.',
+  'ssl.cipher.suites': 'The enabled TLS cipher suites; empty for the defaults.',
+  'ssl.client.auth': 'Whether clients must present a certificate (mTLS).',
+  'ssl.enabled.protocols': 'The enabled TLS versions.',
+  'ssl.endpoint.identification.algorithm':
+    'With https, a broker verifies the host name in the certificate of another broker. Empty disables the check.',
+  'ssl.key.password': 'The password of the private key.',
+  'ssl.keystore.certificate.chain': 'The certificate chain of the broker, in PEM format.',
+  'ssl.keystore.key': 'The private key of the broker, in PEM format.',
+  'ssl.keystore.location': 'The path of the keystore file.',
+  'ssl.keystore.password': 'The password of the keystore file.',
+  'ssl.keystore.type':
+    'The format of the keystore: PEM or PKCS12. JKS files are rejected, with the command that converts them.',
+  'ssl.principal.mapping.rules':
+    'The rules that map the distinguished name of a client certificate to a principal name.',
+  'ssl.trustmanager.algorithm': 'A custom algorithm is rejected where clients present certificates.',
+  'ssl.truststore.certificates': 'The trusted CA certificates, in PEM format.',
+  'ssl.truststore.location': 'The path of the truststore file.',
+  'ssl.truststore.password': 'The password of the truststore file.',
+  'ssl.truststore.type': 'The format of the truststore, as for ssl.keystore.type.',
+  'super.users': 'The principals that bypass all ACLs, separated by semicolons: User:alice;User:bob.',
+  'telemetry.max.bytes': 'The maximum size of one push of client metrics.',
+  'transaction.abort.timed.out.transaction.cleanup.interval.ms':
+    'How often transactions that have timed out are aborted.',
+  'transaction.max.timeout.ms': 'The maximum transaction timeout that a producer may request.',
+  'transaction.partition.verification.enable':
+    'Whether a leader verifies that a partition is part of the transaction before it appends transactional records.',
+  'transaction.remove.expired.transaction.cleanup.interval.ms': 'How often expired transactional ids are removed.',
+  'transaction.state.log.min.isr': 'The min.insync.replicas of __transaction_state.',
+  'transaction.state.log.num.partitions':
+    'The number of partitions of __transaction_state. Do not change it once the topic exists.',
+  'transaction.state.log.replication.factor':
+    'The replication factor of __transaction_state. If not set, it grows as brokers join, up to three.',
+  'transaction.state.log.segment.bytes': 'The segment size of __transaction_state.',
+  'transaction.two.phase.commit.enable': 'Whether producers may request two-phase commit (KIP-939).',
+  'transactional.id.expiration.ms': 'A transactional id expires after this time without activity.',
+  'unclean.recovery.timeout.ms':
+    'How long a replica that had an unclean shutdown waits for the other candidates before it becomes leader without comparing logs with them.',
+  'unstable.api.versions.enable': 'Whether API versions that Kafka marks as unstable are served.',
+}

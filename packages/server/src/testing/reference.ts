@@ -1,0 +1,4 @@
+/** The tables from which `npm run reference` writes its pages. Product code cannot import this file. */
+export { HOST_METRICS } from '../host/service-thread.ts'
+export { SERVICES, type ServiceEntry } from '../services.ts'
+export { START_HELP, START_OPTIONS } from '../start-arguments.ts'

@@ -1,0 +1,105 @@
+/** Checks that the subcommands and options of every `ottla` command in the manual exist. Runs none of them. */
+import assert from 'node:assert/strict'
+import { globSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { buildProgram, type Command } from '@ottla/cli/testing/reference.ts'
+import { START_OPTIONS } from '@ottla/server/testing/reference.ts'
+
+const ROOT = dirname(import.meta.dirname)
+const PAGES = ['*.md', 'docs/**/*.md', '{deploy,examples}/**/README.md', 'packages/*/README.md']
+const PROGRAM = buildProgram(async () => {})
+
+/** What precedes a program's name in a shell. Elsewhere, as in `chown ottla data`, only a known subcommand marks a command. */
+const COMMAND_POSITION = /(^\s*(\$ )?|[|;&(]\s*|\b(npx|bunx|exec|sudo) |\b[A-Z_]+=\S+ )$/
+/** A word with its quoted parts, or the shell syntax that ends a command. */
+const TOKEN = /(?:"[^"]*"|'[^']*'|[^\s"'|;&<>()#])+|\S/g
+const PLACEHOLDER = /^([A-Z]+|…|\.\.\.|\[.*)$/
+
+/** The lines of code blocks, and inline code. */
+function codeOf(markdown: string): string[] {
+  return Array.from(markdown.matchAll(/^ *```[^\n]*\n(.*?)^ *```|`([^`]+)`/gms)).flatMap(([, block, inline]) =>
+    block === undefined ? inline!.replaceAll('\n', ' ') : block.replaceAll('\\\n', ' ').split('\n'),
+  )
+}
+
+/** The arguments of each `ottla` command. */
+function commandsOf(markdown: string): string[][] {
+  return codeOf(markdown).flatMap((line) =>
+    Array.from(line.matchAll(/(?<![\w@.-])ottla +(?=[a-z-])/g)).flatMap(({ index, 0: name }) => {
+      const tokens: string[] = line.slice(index + name.length).match(TOKEN) ?? []
+      const end = tokens.findIndex((token) => /^["'|;&<>()#]$/.test(token))
+      const words = end < 0 ? tokens : tokens.slice(0, end)
+      const isCommand = COMMAND_POSITION.test(line.slice(0, index)) || childOf(PROGRAM, words[0]!) !== undefined
+      return isCommand ? [words] : []
+    }),
+  )
+}
+
+function childOf(command: Command, word: string): Command | undefined {
+  return command.commands.find((child) => child.name() === word)
+}
+
+/** Whether the option takes a value; undefined if the command has no such option. */
+function takesValue(command: Command, flag: string): boolean | undefined {
+  if (flag === '--help' || flag === '-h') return false
+  if (command.name() !== 'start')
+    return command.options.find(({ long, short }) => [long, short].includes(flag))?.required
+  const [, option] = Object.entries(START_OPTIONS).find(([name]) => flag === `--${name}`) ?? []
+  return option && option.type === 'string'
+}
+
+function problemOf(words: readonly string[]): string | null {
+  let command = PROGRAM
+  for (let index = 0; index < words.length; index++) {
+    const word = words[index]!
+    if (/^--?[a-zA-Z]/.test(word)) {
+      const flag = word.startsWith('--') ? word.split('=')[0]! : word.slice(0, 2)
+      const hasValue = takesValue(command, flag)
+      if (hasValue === undefined) return `unknown option ${flag}`
+      if (hasValue && flag === word) index++
+    } else if (command.commands.length > 0) {
+      if (PLACEHOLDER.test(word)) return null
+      const child = childOf(command, word)
+      if (child === undefined) return `unknown command ${word}`
+      command = child
+    }
+  }
+  return null
+}
+
+test('every ottla command in the manual has subcommands and options that exist', (context) => {
+  const commands = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] }).flatMap((page) =>
+    commandsOf(readFileSync(join(ROOT, page), 'utf8')).map((words) => ({ page, words, problem: problemOf(words) })),
+  )
+  context.diagnostic(`${commands.length} commands`)
+  assert.ok(commands.length > 200)
+  const wrong = commands.filter(({ problem }) => problem !== null)
+  assert.deepEqual(
+    wrong.map(({ page, words, problem }) => `${page}: ${problem} in: ottla ${words.join(' ')}`),
+    [],
+  )
+})
+
+test('wrong commands are found in inline code, in pipes and on continued lines', () => {
+  const page = [
+    'Run `ottla topic\nremove t` or `npx ottla topics`, but `ottla group COMMAND --any` is a pattern.',
+    '```sh',
+    'chown ottla data',
+    'echo "a" | ottla produce t -k "--|" -y # ottla is running',
+    'docker run ottla start --data d \\',
+    '  --port 1',
+    'ottla -b host:1 cluster plan --execute',
+    'ottla consume t --from -5 --json | jq --raw-output .',
+    '```',
+  ]
+  assert.deepEqual(commandsOf(page.join('\n')).map(problemOf), [
+    'unknown command remove',
+    'unknown command topics',
+    null,
+    'unknown option -y',
+    'unknown option --port',
+    'unknown option --execute',
+    null,
+  ])
+})

@@ -1,0 +1,31 @@
+/** Writes docs/reference/http-api.md from the route tables of the broker's HTTP endpoint and of the console. */
+import { ADMIN_ROUTES } from '@ottla/broker/testing/reference.ts'
+import { API, ROUTES } from '@ottla/console/testing/reference.ts'
+import { code, page, plain, table } from './reference-markdown.ts'
+
+export function httpPage(): string {
+  const rows = ROUTES.map(({ method, path, summary, takes, gives }) => {
+    return [code(`${method} ${API}${path}`), plain(summary), ...[takes, gives].map((type) => (type ? code(type) : ''))]
+  })
+  const queries = ROUTES.flatMap(({ method, path, query }) => {
+    if (query === undefined) return []
+    const parameters = Object.entries(query).map(([name, description]) => [code(name), plain(description)])
+    return [`### ${method} ${API}${path}`, table(['parameter', 'description'], parameters)]
+  })
+  return page('HTTP API', [
+    '## Health and metrics',
+    `A broker serves these routes on the address of \`--http\`, and \`ottla serve\` on that of \`--listen\`. They need no authentication.
+[Metrics](metrics.md) lists what \`/metrics\` returns.`,
+    table(
+      ['route', 'description'],
+      ADMIN_ROUTES.map(({ path, summary }) => [code(`GET ${path}`), plain(summary)]),
+    ),
+    '## Console API',
+    `The API is served wherever [the console](../operate/console.md) is, with the same authentication. Requests and responses are JSON, and
+\`${API}/openapi.json\` has the schemas of the types below. A route without a response type returns 204 if it changes something. An error is an \`ApiError\`.
+With \`console.read.only=true\`, routes that change something return 403. In paths and types, "figures" means statistics, and "behind" means lagging.`,
+    table(['route', 'description', 'request', 'response'], rows),
+    '## Query parameters',
+    ...queries,
+  ])
+}

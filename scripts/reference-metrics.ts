@@ -1,0 +1,56 @@
+/** Writes docs/reference/metrics.md from the definitions of the broker's metrics, and from what each service registers. */
+
+import type { MetricDefinition } from '@ottla/base/metrics'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
+import { HOST_METRICS, SERVICES, type ServiceEntry } from '@ottla/server/testing/reference.ts'
+import { ServiceRuntime } from '@ottla/service/runtime'
+import { code, page, plain, table } from './reference-markdown.ts'
+
+type Metric = readonly [name: string, definition: MetricDefinition]
+
+export async function metricsPage(): Promise<string> {
+  const ofBroker = METRIC_SECTIONS.map((section) => ({
+    ...section,
+    metrics: Object.entries<MetricDefinition>(section.metrics),
+  }))
+  const ofServices = (await Promise.all(SERVICES.map(serviceMetrics))).flat()
+  const deprecated = ofBroker
+    .flatMap(({ metrics }) => metrics)
+    .flatMap(([name, { deprecatedName }]) => (deprecatedName === undefined ? [] : [[code(deprecatedName), code(name)]]))
+  return page('Metrics', [
+    `Every metric that a broker exposes at \`/metrics\` when it is started with \`--http HOST:PORT\`. Names in parentheses are those of the
+corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for dashboards and alerts.`,
+    ...ofBroker.flatMap((section) => [
+      `## ${section.title}`,
+      ...('about' in section ? [section.about] : []),
+      metricTable(section.metrics),
+    ]),
+    '## Services',
+    'Reported after the first request to the service, and by `ottla serve`.',
+    metricTable(ofServices),
+    '## Deprecated names',
+    'These metrics are also exposed under their former names, with the same labels and values.',
+    table(['deprecated name', 'use instead'], deprecated),
+  ])
+}
+
+function metricTable(metrics: readonly Metric[]): string {
+  const rows = metrics.map(([name, { type, labels = {}, help }]) => {
+    const shown = Object.entries(labels).map(([label, values]) => code(label) + (values === '' ? '' : ` (${values})`))
+    return [code(name), type, shown.join(', '), plain(help)]
+  })
+  return table(['metric', 'type', 'labels', 'description'], rows)
+}
+
+/** A service registers its metrics when it is opened. It connects to no broker until it gets a request. */
+async function serviceMetrics({ name, load }: ServiceEntry): Promise<Metric[]> {
+  const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
+  const ports = { logger: new MemoryLogger(), traffic: async () => null }
+  await using runtime = await ServiceRuntime.open((await load()).service, { name, settings: {}, cluster }, ports)
+  const own = Array.from(
+    runtime.metrics().matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\w+)$/gm),
+    ([, metric, help, type]): Metric => [metric!, { help: help!, type: type as MetricDefinition['type'] }],
+  )
+  return [...Object.entries(HOST_METRICS).map(([suffix, one]): Metric => [`ottla_${name}_${suffix}`, one]), ...own]
+}
