@@ -181,6 +181,7 @@ export class GroupConsumer {
       delivery.progress.handOut(delivery.lease, batch.nextOffset)
       const beganMs = this.#nowMs
       yield batch
+      delivery.confirm()
       delivery.finish()
       this.#batchSize.learn(batch.recordCount, this.#nowMs - beganMs)
       const turn = this.#share.next()

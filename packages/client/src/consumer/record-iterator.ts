@@ -11,6 +11,8 @@ import type { ConsumerRecord } from './fetched-batch.ts'
 export interface RecordSource {
   /** The program has finished with the last one. Returns null at the end. */
   nextRecord(): ConsumerRecord | null
+  /** The program has finished with the last one, and has to wait for the next. */
+  confirm?(): void
 }
 
 type Step = IteratorResult<ConsumerRecord, void>
@@ -32,6 +34,7 @@ export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void
     if (this.#waiting !== null || this.#source === null) return this.#inTurn(async () => await this.#nextOfSources())
     const turn = this.#turn()
     if (turn !== null) {
+      this.#source.confirm?.()
       return this.#inTurn(async () => {
         await turn
         return await this.#nextOfSources()

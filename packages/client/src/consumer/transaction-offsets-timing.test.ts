@@ -5,6 +5,7 @@ import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, places } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
+import { EventLoopShare } from './event-loop-share.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 
 /** An application that collects records, and writes them in one transaction. */
@@ -197,4 +198,60 @@ test('the context of a handler that has returned commits no records that came af
   await assert.rejects(settled(time, committing, 1000), /position in "t-0" was reset/)
   assert.equal(id.offsets.size, 0)
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+for (const loop of ['records', 'batches'] as const) {
+  test(`onRevoked commits what a loop over ${loop} has finished before it yields to the event loop`, async (t) => {
+    const { time, consumer, collected, id } = await collecting()
+    consumer.pause(places(1))
+    t.mock.method(EventLoopShare.prototype, 'next', () => (collected.length > 0 ? time.sleep(3000) : null))
+    const reading = (async () => {
+      for await (const item of consumer[loop]())
+        for (const { offset } of 'records' in item ? item.records() : [item]) collected.push(`0:${offset}`)
+    })()
+    await time.run(1000)
+    await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
+    assert.notEqual(id.committed.length, 0)
+    assert.equal(id.offsets.get('g 0'), id.committed.length)
+  })
+}
+
+test('onRevoked commits the record of an async handler that has just returned', async () => {
+  for (let microtasks = 0; microtasks < 12; microtasks++) {
+    const { time, script, consumer, collected, flush, id } = await collecting()
+    await settled(time, flush(), 1000)
+    consumer.pause(places(1))
+    const reading = consumer.forEach(async ({ partition, offset }) => {
+      if (partition === 0) await time.sleep(8000)
+      for (let left = microtasks; left > 0; left--) await Promise.resolve()
+      collected.push(`${partition}:${offset}`)
+    })
+    await time.run(1000)
+    consumer.resume()
+    script.assigned = places(1)
+    script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    await time.run(8000)
+    assert.equal(id.offsets.get('g 0'), 1)
+    assert.equal(id.offsets.get('g 1') ?? 0, id.committed.length - 1, `with ${microtasks} microtasks`)
+    await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
+  }
+})
+
+test('the context of a late handler commits no records that onLost has discarded', async () => {
+  const lost = Promise.withResolvers<void>()
+  const { time, consumer, producer, id } = await collecting(undefined, async () => {
+    lost.resolve()
+    await time.sleep(3000)
+  })
+  consumer.pause(places(1))
+  let outcome: unknown
+  const reading = consumer.forEach(async ({ offset }, context) => {
+    if (offset < 2) return
+    await lost.promise
+    outcome = await producer.transaction((transaction) => transaction.sendOffsets(context)).catch(String)
+  })
+  await time.run(1000)
+  await settled(time, Promise.all([consumer.leave(), reading]), 20_000)
+  assert.deepEqual(Object.fromEntries(id.offsets), {})
+  assert.match(String(outcome), /lost "t-0"/)
 })

@@ -102,9 +102,14 @@ export class Delivery extends Work {
     return record
   }
 
+  /** The loop's body has ended: what it has received is processed. */
+  confirm(): void {
+    if (this.lease.state !== 'void') this.progress.confirmHanded()
+  }
+
   /** For a loop over records: the last one is processed, and it receives the next. */
   nextRecord(): ConsumerRecord | null {
-    if (this.lease.state !== 'void') this.progress.confirmHanded()
+    this.confirm()
     this.progressed()
     const record = this.read()
     if (record !== null) this.progress.handOut(this.lease, record.offset + 1)

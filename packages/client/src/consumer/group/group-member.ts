@@ -6,7 +6,7 @@
  * begins after it. Heartbeats continue meanwhile. If the program is too slow with a record or batch, the member leaves.
  */
 
-import { randomUuid } from '@ottla/base'
+import { deferred, randomUuid } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -258,6 +258,12 @@ export class GroupMember implements CallHost {
     this.partitions.leaveBehind(left)
     // Earlier commits may still be retried. They must end before the next member of the partition commits.
     await this.#commits.underWay
+    // An async handler counts as processed some microtasks after it has returned. The callback may commit, and must not run in between.
+    if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false) {
+      const turn = deferred<void>()
+      this.#client.ports.timers.endOfTurn(() => turn.resolve())
+      await turn.promise
+    }
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // A transaction of the callback may have taken the offsets, and aborted.
     this.partitions.leaveBehind(left.filter((owned) => this.partitions.has(owned)))

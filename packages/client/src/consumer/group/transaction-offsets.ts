@@ -89,6 +89,7 @@ export class TransactionOffsets {
   /** After a seek, a call commits the new position. Once the call has ended, later records may have moved that. */
   #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
     const { owned, generation } = call.delivery
+    if (given === undefined && owned.notified === 'lost') throw this.#lost(owned)
     if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
     return call.offset
   }
