@@ -1,6 +1,7 @@
 /** `sendOffsets(consumer)` while the member moves on: in a rebalance, between two attempts, and after the member has left. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { nextTurn } from '@ottla/base/time'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, places } from '../testing/group-fixture.ts'
@@ -217,12 +218,14 @@ for (const loop of ['records', 'batches'] as const) {
 }
 
 test('onRevoked commits the record of an async handler that has just returned', async () => {
-  for (let microtasks = 0; microtasks < 12; microtasks++) {
+  const cases = [false, true].flatMap((yields) => [0, 1, 2, 3, 4, 5].map((microtasks) => ({ yields, microtasks })))
+  for (const { yields, microtasks } of cases) {
     const { time, script, consumer, collected, flush, id } = await collecting()
     await settled(time, flush(), 1000)
     consumer.pause(places(1))
     const reading = consumer.forEach(async ({ partition, offset }) => {
       if (partition === 0) await time.sleep(8000)
+      else if (yields && offset === 0) await nextTurn(time)
       for (let left = microtasks; left > 0; left--) await Promise.resolve()
       collected.push(`${partition}:${offset}`)
     })

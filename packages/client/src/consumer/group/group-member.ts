@@ -260,9 +260,10 @@ export class GroupMember implements CallHost {
     await this.#commits.underWay
     // An async handler counts as processed some microtasks after it has returned. The callback may commit, and must not run in between.
     if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false) {
-      const turn = deferred<void>()
-      this.#client.ports.timers.endOfTurn(() => turn.resolve())
-      await turn.promise
+      // Not `endOfTurn`: a reader that has yielded to the event loop would resume together with the callback.
+      const drained = deferred<void>()
+      this.#client.ports.timers.soon(() => drained.resolve())
+      await drained.promise
     }
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // A transaction of the callback may have taken the offsets, and aborted.
