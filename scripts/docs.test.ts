@@ -101,3 +101,12 @@ test('no setting on a page has a comment behind its value, as that would be part
     [],
   )
 })
+
+test('the index of the manual links to each page', () => {
+  const index = read('docs/README.md')
+  const listed = pages.filter((page) => /^docs\/\w+\/[^/]+$/.test(page))
+  assert.deepEqual(
+    listed.filter((page) => !index.includes(`(${page.slice('docs/'.length)})`)),
+    [],
+  )
+})

@@ -255,7 +255,7 @@ function usersEnvironment(): void {
 }
 
 test('the package holds what was built, its manual and examples, and nothing else', () => {
-  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
+  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/.-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
   const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path))
   assert.deepEqual(others.toSorted(), [
     'LICENSE',
