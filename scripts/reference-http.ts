@@ -23,7 +23,8 @@ export function httpPage(): string {
     '## Console API',
     `The API is served wherever [the console](../operate/console.md) is, with the same authentication. Requests and responses are JSON, and
 \`${API}/openapi.json\` has the schemas of the types below. A route without a response type returns 204 if it changes something. An error is an \`ApiError\`.
-With \`console.read.only=true\`, routes that change something return 403. In paths and types, "figures" means statistics, and "behind" means lagging.`,
+With \`console.read.only=true\`, routes that change something return 403. In paths and types, "figures" means statistics, and "behind" means lagging.
+The code \`brokers-silent\` means that brokers are unresponsive, and \`registry-away\` that the schema registry is unavailable.`,
     table(['route', 'description', 'request', 'response'], rows),
     '## Query parameters',
     ...queries,
