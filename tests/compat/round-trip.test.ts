@@ -20,15 +20,15 @@ const PARTITIONS = 2
  */
 const PLAIN_RECORDS_MAX = 10
 
-const file = await dataFile()
-const tools = await needs('kcat', 'python3-confluent-kafka')
-const skip = 'skip' in file ? file.skip : tools.skip
-
 const PACKAGE = 'edict'
 const PATH = '/usr/share/edict/edict'
 const LINES_MIN = 10_000
 const BYTES_MIN = 1_000_000
 const NEWLINE = 10
+
+const file = await dataFile()
+const tools = await needs('kcat', 'python3-confluent-kafka')
+const skip = 'skip' in file ? file.skip : tools.skip
 
 describe('a real file comes out as it went in', { concurrency: 2, ...(skip !== undefined && { skip }) }, () => {
   const directory = new TempDirectory('round-trip')
