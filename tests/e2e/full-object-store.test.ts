@@ -41,7 +41,7 @@ test('a full object store is told, and copying goes on when there is room', 'ski
     const missing = /^ottla_remote_full_partitions.*$/m.exec(metrics)?.[0] ?? 'no metric'
     return missing.endsWith(' 1') ? { found: true } : { missing }
   })
-  const told = broker.logLines.filter((line) => line.includes('The object store has no room'))
+  const told = broker.logLines.filter((line) => line.includes('The object store is full'))
   assert.equal(told.length, 1)
   assert.match(told[0]!, /no space left on device/)
   await disk.enlarge(20 * MEBIBYTE)

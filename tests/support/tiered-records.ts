@@ -17,7 +17,7 @@ const CONFIGS = { 'remote.storage.enable': 'true', 'segment.bytes': '1048576', '
 async function untilTiered(broker: BrokerProcess, startOffset: number): Promise<void> {
   for (let count = 1; ; count++) {
     const line = (await broker.logLinesFrom(0, count))[count - 1]!
-    if (!line.includes('Deleted copied segments')) continue
+    if (!line.includes('Deleted the local copies of uploaded segments')) continue
     const { firstOffset, segments } = JSON.parse(line) as { firstOffset: number; segments: number }
     if (firstOffset + 2 * segments >= startOffset) return
   }

@@ -100,7 +100,7 @@ test('several brokers want no port twice, however far apart the listeners of one
 })
 
 test('several brokers share one data directory, because each makes its own in it', () => {
-  const message = /Cannot start several brokers in "one,two": a comma separates directories, and they share one/
+  const message = /Cannot start several brokers in "one,two": a comma separates log directories/
   assert.throws(() => checkClusterOptions({ brokers: 2, dataDirectory: 'one,two' }), message)
 })
 

@@ -35,16 +35,17 @@ const BALANCE_SECONDS = 10
 export function checkClusterOptions(options: LocalClusterOptions): void {
   const { brokers, port = DEFAULT_PORT, settings = {}, dataDirectory = DEFAULT_DIRECTORY } = options
   if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX) {
-    throw new ConfigError([`Cannot start ${brokers} brokers together: 1 to ${BROKERS_MAX} are possible`])
+    throw new ConfigError([`Cannot start ${brokers} brokers together: the number must be from 1 to ${BROKERS_MAX}`])
   }
   if (brokers > 1 && dataDirectory.includes(',')) {
-    const reason = 'a comma separates directories, and they share one'
+    const reason = 'a comma separates log directories, and the brokers must share one data directory'
     throw new ConfigError([`Cannot start several brokers in "${dataDirectory}": ${reason}`])
   }
   for (const name of [...OF_ONE_BROKER, ...(isOnEtcd(options) ? [] : IDS)]) {
     if (name in settings) throw new ConfigError([`Cannot set "${name}" for several brokers that start together`])
   }
-  if (port + brokers - 1 > PORT_MAX) throw new ConfigError([`Cannot listen on ports ${port} and following: too high`])
+  if (port + brokers - 1 > PORT_MAX)
+    throw new ConfigError([`Cannot listen on consecutive ports from ${port}: the last port would be out of range`])
   const problem = brokers === 1 ? null : problemBetweenBrokers(configFor(optionsOfBroker(options, 1)).config)
   if (problem !== null) throw new ConfigError([problem])
 }

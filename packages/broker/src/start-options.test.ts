@@ -50,7 +50,7 @@ test('a data directory that replaces those of a file is told', () => {
     configFor({ files: [{ name: 'server.properties', text }], dataDirectory }).ignored.map(
       ({ key, reason, isWarning }) => {
         assert.ok(isWarning)
-        assert.match(reason, new RegExp(`keeps its data in ${dataDirectory},`))
+        assert.match(reason, new RegExp(`stores its data in ${dataDirectory},`))
         return key
       },
     )
@@ -66,5 +66,5 @@ test('a program without types may give numbers as settings, and is told of a sto
   const { config } = configFor({ settings })
   assert.deepEqual([config.int('num.partitions'), config.boolean('auto.create.topics.enable')], [6, false])
   const options = { storage: 'mem' } as unknown as StartOptions
-  assert.throws(() => configFor(options), /Cannot use storage "mem": give "disk" or "memory"/)
+  assert.throws(() => configFor(options), /Cannot use storage "mem": expected "disk" or "memory"/)
 })

@@ -118,7 +118,7 @@ const MEMORY_DEFAULTS = { ...DEFAULTS, 'log.journal': 'false' }
 export function configFor(options: StartOptions): LoadedConfig {
   const { storage = 'disk', files = [], host, port, advertise, dataDirectory, foreignSettings = [] } = options
   if (storage !== 'disk' && storage !== 'memory')
-    throw new ConfigError([`Cannot use storage "${storage}": give "disk" or "memory"`])
+    throw new ConfigError([`Cannot use storage "${storage}": expected "disk" or "memory"`])
   // A program without types may give numbers.
   const settings = Object.fromEntries(Object.entries(options.settings ?? {}).map(([name, value]) => [name, `${value}`]))
   const overrides: Record<string, string> = { ...settings }
@@ -153,7 +153,7 @@ export function configFor(options: StartOptions): LoadedConfig {
 
 const REPLACED_LISTENERS: IgnoredKey = {
   key: 'listeners',
-  reason: 'the address that was given replaces it, so clients need neither TLS nor a login',
+  reason: 'the specified address replaces it, so clients need neither TLS nor authentication',
   isWarning: true,
 }
 
@@ -166,7 +166,7 @@ function replacedDirectories(given: BrokerConfig, dataDirectory: string): Ignore
   const key = ['log.dirs', 'log.dir'].find((name) => given.isSet(name))
   const isInside = `${dataDirectory}/`.startsWith(`${given.logDirs.join()}/`)
   if (key === undefined || isInside) return []
-  const reason = `the broker keeps its data in ${dataDirectory}, as --data and --brokers win over it`
+  const reason = `the broker stores its data in ${dataDirectory}, because --data and --brokers take precedence`
   return [{ key: `${key}=${given.text(key)}`, reason, isWarning: true }]
 }
 

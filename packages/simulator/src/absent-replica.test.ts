@@ -17,7 +17,9 @@ const HOUR_MS = 60 * 60 * 1000
 const DAY_MS = 24 * HOUR_MS
 
 function beginsAnew(cluster: SimulatedCluster, id: number): boolean {
-  return cluster.logger(id).lines.some(({ message }) => message.startsWith('A replica copies its partition anew'))
+  return cluster
+    .logger(id)
+    .lines.some(({ message }) => message.startsWith('A replica is fetching its partition from the start'))
 }
 
 for (const [name, awayDays] of [

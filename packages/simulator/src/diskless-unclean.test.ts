@@ -38,7 +38,7 @@ test('a diskless partition goes on after two leaders in a row that were not in s
   const told = cluster.logger(1).lines.filter(({ message }) => message.startsWith('Records of a partition are lost'))
   assert.deepEqual(
     told.map(({ fields }) => fields),
-    [{ topic: 't', partition: 0, firstOffset: 4, lastOffset: 9 }],
+    [{ event: 'diskless.records-lost', topic: 't', partition: 0, firstOffset: 4, lastOffset: 9 }],
   )
   for (const id of [2, 3]) await cluster.startBroker(id)
   await cluster.time.untilTrue(() => fixture.state().isr.length === 3)

@@ -28,7 +28,7 @@ test('after a power failure no broker leads with an old copy of its data, be it 
     const starting = cluster.launchBroker(1)
     await cluster.time.run(15_000)
     assert.equal(state().leader, -1, 'it waits for the others')
-    assert.ok(cluster.logger(1).lines.some(({ message }) => /are an older copy/.test(message)))
+    assert.ok(cluster.logger(1).lines.some(({ message }) => /data is stale/.test(message)))
     for (const start of [starting, cluster.launchBroker(2), cluster.launchBroker(3)]) await cluster.time.until(start)
     await cluster.time.untilTrue(() => state().isr.length === 3)
     for (const id of [1, 2, 3]) {

@@ -52,7 +52,7 @@ test('when the last replica in sync comes back with a new disk, an unclean elect
   assert.equal(w.state().leader, -1)
   const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
   const nine = 'has offsets 0 to 9, the last in leader epoch 0'
-  assert.equal(outcome!.replicas, `broker 1 cannot use its log; broker 2 (elected) ${nine}; broker 3 ${nine}`)
+  assert.equal(outcome!.replicas, `broker 1 has an offline log; broker 2 (elected) ${nine}; broker 3 ${nine}`)
   await cluster.time.untilTrue(() => w.state().isr.length === 3)
   assert.deepEqual(w.ends(1, 2, 3), [10, 10, 10])
 })

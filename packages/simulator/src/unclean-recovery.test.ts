@@ -121,7 +121,7 @@ test('the wait for a live candidate that cannot read its log is logged once', as
   const lines = cluster.ids.flatMap((id) => cluster.logger(id).lines)
   const warnings = lines.filter(({ message }) => message.includes('have not reported their logs'))
   assert.equal(warnings.length, 1)
-  assert.match(JSON.stringify(warnings), /broker 2 cannot use its log/)
+  assert.match(JSON.stringify(warnings), /broker 2 has an offline log/)
 })
 
 test('an operator can end the wait with an unclean election', async () => {

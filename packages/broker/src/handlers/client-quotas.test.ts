@@ -252,6 +252,6 @@ test('a quota that cannot hold is refused with the reason, and the others of the
     assert.equal(good, 'ok')
   }
   const twice = [{ user: 'b' }, { producer_byte_rate: 1 }] as const
-  for (const told of await alter(client, twice, twice)) assert.match(told, /comes twice/)
+  for (const told of await alter(client, twice, twice)) assert.match(told, /Duplicate quota entity/)
   assert.equal((await described(client, []))!.length, 1)
 })

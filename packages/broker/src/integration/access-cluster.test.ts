@@ -96,18 +96,21 @@ test('brokers that are protected by other settings say so, on both sides and onc
   await using _equal = await startIn(store, 2, GUARDED, loggers[1])
   const told = () =>
     loggers.map(({ lines }) =>
-      lines.filter(({ message }) => message.startsWith('Other brokers are protected')).map(({ fields }) => fields),
+      lines
+        .filter(({ message }) => message.startsWith('Other brokers have different security settings'))
+        .map(({ fields }) => fields),
     )
   assert.deepEqual(told(), [[], [], []])
   const third = await startIn(store, 3, {}, loggers[2])
   const here = `authorizer.class.name: here ${GUARDED['authorizer.class.name']}, there nothing; super.users: here User:root, there nothing`
   const there = `authorizer.class.name: here nothing, there ${GUARDED['authorizer.class.name']}; super.users: here nothing, there User:root`
   const allowed = (one: string, other: string) => `; allow.everyone.if.no.acl.found: here ${one}, there ${other}`
-  const expected = { brokers: '3', settings: here + allowed('false', 'nothing') }
+  const event = 'security.settings-differ'
+  const expected = { event, brokers: '3', settings: here + allowed('false', 'nothing') }
   assert.deepEqual(told(), [
     [expected],
     [expected],
-    [{ brokers: '1, 2', settings: there + allowed('nothing', 'false') }],
+    [{ event, brokers: '1, 2', settings: there + allowed('nothing', 'false') }],
   ])
   await third[Symbol.asyncDispose]()
 })

@@ -201,7 +201,7 @@ test('a broker stops soon while the object store does not answer, and does not c
   assert.ok(fixture.time.monotonicMs() - beganMs < 10_000, `it took ${fixture.time.monotonicMs() - beganMs} ms`)
   const messages = fixture.logger.lines.map(({ message }) => message)
   assert.deepEqual(
-    messages.filter((message) => message.includes('trying again')),
+    messages.filter((message) => message.includes('retrying')),
     [],
   )
 })

@@ -198,7 +198,9 @@ test('a stop that cannot write its marker is a stop all the same', async () => {
   machine.disk.failNext({ operation: 'create', path: `${MARKER}.tmp`, code: 'ENOSPC' })
   await machine.stop(broker)
   machine.assertFree()
-  assert.ok(machine.logger.lines.some(({ level, message }) => level === 'warn' && /stopped cleanly/.test(message)))
+  assert.ok(
+    machine.logger.lines.some(({ level, message }) => level === 'warn' && /clean shutdown marker/.test(message)),
+  )
 })
 
 test('a broker may be disposed several times, and each time is told when it has stopped', async () => {
@@ -316,7 +318,12 @@ test('a partition with its only records in a missing log directory waits for it,
     await machine.stop(without)
   }
   const [told] = machine.logger.lines.filter(({ message }) => message.startsWith('Partitions are offline'))
-  assert.deepEqual(told?.fields, { missing: ['/two'], count: 1, partitions: [`t-${there}`] })
+  assert.deepEqual(told?.fields, {
+    event: 'partition.awaiting-log-directory',
+    missing: ['/two'],
+    count: 1,
+    partitions: [`t-${there}`],
+  })
   const again = await start('/data,/two')
   using reader = await machine.connect()
   assert.equal((await fetchOne(reader, { partition: there })).highWatermark, 1)

@@ -80,7 +80,7 @@ test('brokers that start at the same time add their own user for SCRAM, which th
   const logger = new MemoryLogger()
   const ports = { openStore: async () => new StoreView(store), logger }
   await using _third = await startIn(store, 3, between, { addScram: ['SCRAM-SHA-512=[name=peer,password=x]'], ports })
-  assert.match(logger.lines.map(({ message }) => message).join('\n'), /User peer exists, and stays as it is/)
+  assert.match(logger.lines.map(({ message }) => message).join('\n'), /User peer already exists and was not changed/)
 })
 
 test('brokers can change to a listener with a login one by one', async () => {

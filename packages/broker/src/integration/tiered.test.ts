@@ -360,10 +360,12 @@ test('a broker that has lost its object store keeps what retention.bytes allows,
   await without.time.run(10_000)
   assert.equal((await offsets(client))['-2'], 6)
   assert.deepEqual(await readAll(client, 6), [6, 7, 8, 9, 10, 11])
-  const told = without.logger.lines.filter(({ message }) => message.startsWith('This broker has no object store'))
+  const told = without.logger.lines.filter(({ message }) =>
+    message.startsWith('This broker hosts partitions of tiered topics'),
+  )
   assert.deepEqual(
     told.map(({ fields }) => fields),
-    [{ partitions: 1, topic: 't' }],
+    [{ event: 'retention.object-store-missing', partitions: 1, topic: 't' }],
   )
   await without[Symbol.asyncDispose]()
   await using again = await BrokerFixture.start({ ...same, settings: TIERED_BROKER })

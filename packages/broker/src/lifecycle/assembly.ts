@@ -262,7 +262,7 @@ function makeLogs(
       onGone: (partition) => cleaner.forget(partition),
       onFailure: (error) =>
         life.fail(
-          'This broker cannot go on, as its log directories have failed: look at the disk, and start it again',
+          'This broker cannot continue because its log directories have failed. Check the disk, and restart the broker',
           error,
         ),
     }),
@@ -299,7 +299,7 @@ function openWatcher({ life, storage, current }: Basis): Promise<MetadataWatcher
     store: storage.store,
     onImage: (image) => current.publish(image),
     onFailure: (error) =>
-      life.fail('This broker cannot go on, as it cannot follow the metadata of the cluster: start it again', error),
+      life.fail('This broker cannot continue because it cannot apply the cluster metadata. Restart the broker', error),
   })
 }
 
@@ -326,7 +326,7 @@ function makeController(
     }),
     onFailure: (error) =>
       life.fail(
-        'This broker cannot go on, as the metadata store has failed: see what is wrong with it, and start the broker again',
+        'This broker cannot continue because the metadata store has failed. Check the store, and restart the broker',
         error,
       ),
   })

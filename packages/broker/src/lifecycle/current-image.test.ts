@@ -37,7 +37,7 @@ function toldAfter(...images: readonly MetadataImage[]): unknown[] {
   const logger = new MemoryLogger()
   const watch = new UnequalProtection(logger)
   for (const image of images) watch.publish(image, 1)
-  return logger.lines.map(({ fields }) => fields)
+  return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }
 
 test('a broker with other settings is told once, also if it goes and comes back, and again when they change', () => {

@@ -74,7 +74,7 @@ export class CurrentImage {
     const { features, logger } = this.#options
     const { nodeId } = this.#written
     const before = this.#image
-    assert(image.revision >= before.revision, 'No image is older than the one before')
+    assert(image.revision >= before.revision, 'Image revisions never decrease')
     if (image.features !== before.features) checkFinalized(image.features, features)
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.#unequalProtection.publish(image, nodeId)
@@ -105,13 +105,16 @@ export function logBrokerChanges(
     // A broker that stops in order ends its session and fences itself in one change. The controller fences a broker later.
     const hasStopped = before.sessions.has(brokerId) && !image.sessions.has(brokerId)
     if (fenced && hasStopped)
-      logger.info('A broker has stopped: others serve its partitions where they have replicas', { brokerId })
+      logger.info('A broker has shut down; its replicated partitions are served by other brokers', {
+        event: 'broker.peer-stopped',
+        brokerId,
+      })
     else if (fenced)
       logger.warn(
-        'A broker was fenced: others serve its partitions where they have replicas. Unless it was stopped on purpose, look into its log and start it again',
-        { brokerId },
+        'A broker was fenced; its replicated partitions are served by other brokers. Unless it was stopped on purpose, check its log and restart it',
+        { event: 'broker.fenced', brokerId },
       )
-    else logger.info('A broker was unfenced: it serves the cluster again', { brokerId })
+    else logger.info('A broker was unfenced and is serving again', { event: 'broker.unfenced', brokerId })
   }
 }
 
@@ -142,8 +145,8 @@ export class UnequalProtection {
     for (const [settings, brokers] of Map.groupBy(news, (one) => one.settings)) {
       if (settings === '') continue
       this.#logger.warn(
-        'Other brokers are protected by other settings, so clients may do at one broker what another refuses: use the same settings for all',
-        { brokers: brokers.map(({ id }) => id).join(', '), settings },
+        'Other brokers have different security settings, so one broker may allow what another denies. Use the same settings on all brokers',
+        { event: 'security.settings-differ', brokers: brokers.map(({ id }) => id).join(', '), settings },
       )
     }
   }

@@ -44,7 +44,7 @@ export async function register(parts: Assembly): Promise<Registration> {
     },
     onFailure: (error) =>
       life.fail(
-        'This broker cannot go on, as it has lost its place in the cluster: see whether another broker has its id',
+        'This broker cannot continue because it has lost its cluster membership. Check whether another broker uses its id',
         error,
       ),
   })
@@ -56,6 +56,7 @@ export async function register(parts: Assembly): Promise<Registration> {
   logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs }, logger)
   if (broker.stoppedEpoch === null && directories.some(({ nodeId }) => nodeId !== null) && image().brokers.size > 1) {
     logger.info('The last shutdown was unclean: replicas lead again after catching up, or after a comparison of logs', {
+      event: 'broker.unclean-shutdown-detected',
       mayHaveRebooted: stoppedEpochOf(directories, ports.bootId()) === null,
     })
   }
@@ -167,18 +168,18 @@ interface ReturnedData {
 function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
-      'Log directories that this broker had are missing, or others are in their place: their replicas are copied from other brokers again, and partitions without other replicas wait for them',
-      { missing, intactLogs },
+      'Log directories of this broker are missing or were replaced. Their replicas are fetched again from other brokers, and partitions without other replicas stay offline until the directories return',
+      { event: 'log-directory.missing', missing, intactLogs },
     )
   if (outdated.length > 0)
     logger.warn(
-      'The data of this broker are an older copy, as after a restore: it copies what is missing from other brokers, and leads their partitions only then. A partition that has no leader waits for a broker with all its records: start it, or see "ottla cluster elect-leaders --unclean"',
-      { directories: outdated, intactLogs },
+      'This broker\'s data is stale, as after a restore from a backup. It fetches the missing records from other brokers, and leads those partitions only after catching up. A partition without a leader waits for a broker that has all its records: start that broker, or see "ottla cluster elect-leaders --unclean"',
+      { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)
     logger.warn(
       'Too many intact logs for a registration: the others are treated as lost, and catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
-      { intactLogs },
+      { event: 'registration.intact-logs-exceeded', intactLogs },
     )
 }
 

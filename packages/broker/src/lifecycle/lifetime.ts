@@ -40,7 +40,7 @@ export class BrokerLifetime {
 
   /** Logs why the broker cannot continue. Its owner disposes it then. */
   fail(message: string, error: unknown): void {
-    this.#logger.error(message, { error })
+    this.#logger.error(message, { event: 'broker.failed', error })
     this.#failed.reject(error)
   }
 

@@ -73,7 +73,8 @@ export class BrokerListeners implements AsyncDisposable {
     this.#stack.defer(() => this.#idleTimer?.cancel())
     const turn = new TurnBudget({ clock, timers })
     const memory = { frames: new RequestMemory(frames), replyBytes }
-    for (const told of misleadingAddresses(listeners, config().isSet('advertised.listeners'))) logger.warn(told)
+    for (const told of misleadingAddresses(listeners, config().isSet('advertised.listeners')))
+      logger.warn(told, { event: 'listener.address-misleading' })
     await this.#learnHosts()
     for (const wanted of listeners) {
       const listener = await BrokerListener.open({
@@ -163,7 +164,8 @@ export class BrokerListeners implements AsyncDisposable {
     const doomed = staying.sort((a, b) => times.get(a)! - times.get(b)!).slice(0, Math.max(0, excess - leaving))
     if (doomed.length === 0) return
     for (const connection of doomed) connection.destroy()
-    ports.logger.warn('Closed connections beyond max.connections, those that were not used for the longest time', {
+    ports.logger.warn('Closed the least recently used connections in excess of max.connections', {
+      event: 'connection.excess-closed',
       connections: doomed.length,
     })
   }
@@ -173,7 +175,9 @@ export class BrokerListeners implements AsyncDisposable {
     const config = this.#options.config()
     this.#learned = config
     for (const host of await limits.learnHosts(config, ports.addressOf)) {
-      ports.logger.warn(`Cannot find the address of ${host}: its limit for connections has no effect`)
+      ports.logger.warn(`Cannot resolve ${host}, so its connection limit has no effect`, {
+        event: 'connection.limit-host-unresolved',
+      })
     }
   }
 

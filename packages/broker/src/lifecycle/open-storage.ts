@@ -72,7 +72,8 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
     // The only cost is that the next start recovers the logs. So the stop does not fail.
-    logger.warn('Cannot write that the broker was stopped cleanly: the next start takes longer, and nothing is lost', {
+    logger.warn('Cannot write the clean shutdown marker. The next start takes longer, but no data is lost', {
+      event: 'log-directory.shutdown-marker-failed',
       error,
     })
   }
@@ -101,7 +102,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
     if (outcome.type === 'committed') return id
   }
   throw new StoreUnavailable(
-    'Cannot claim an id for this broker: other brokers claim ids all the time; give it one with node.id',
+    'Cannot claim an id for this broker: too many conflicts with other brokers that are claiming ids. Set node.id',
   )
 }
 

@@ -82,7 +82,8 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
   await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
-    ports.logger.info('This process has little memory, so clients can use less than usual, in bytes', {
+    ports.logger.info('Reduced the memory pools (in bytes) because this process has a low memory limit', {
+      event: 'memory.pools-reduced',
       ...memoryPools(current.config, bytesMax),
     })
   }
@@ -149,12 +150,13 @@ interface FirstUsersOptions {
 export async function addFirstUsers(users: readonly ScramUser[], options: FirstUsersOptions): Promise<void> {
   for (const user of users) {
     const { user: name, mechanism } = user
-    const told = {
+    const messages = {
       added: `Added user ${name}`,
-      exists: `User ${name} exists, and stays as it is`,
+      exists: `User ${name} already exists and was not changed`,
       removed: `User ${name} was removed, and is not added again: "ottla user set" creates it`,
     }
-    options.logger.info(told[await addUser(user, options)], { mechanism })
+    const outcome = await addUser(user, options)
+    options.logger.info(messages[outcome], { event: outcome === 'added' ? 'user.added' : 'user.not-added', mechanism })
   }
 }
 

@@ -58,7 +58,11 @@ test('a lower limit closes the connections that were not used for the longest ti
     clients.map(({ ended }) => ended),
     [false, false, true, true],
   )
-  assert.ok(fixture.logger.lines.some(({ message }) => /Closed connections beyond max\.connections/.test(message)))
+  assert.ok(
+    fixture.logger.lines.some(({ message }) =>
+      /Closed the least recently used connections in excess of max\.connections/.test(message),
+    ),
+  )
 })
 
 test('a broker gets its connection although clients have all, and one of them loses its own', async () => {

@@ -171,7 +171,12 @@ export class LogOpener implements AsyncDisposable {
     const key = keyOf(topicId, index)
     if (!this.#offline.has(key)) return
     this.#offline.cameBack(key)
-    this.#options.logger.info('A partition is online again', { topic: topicName, partition: index, logEndOffset })
+    this.#options.logger.info('A partition is online again', {
+      event: 'partition.online',
+      topic: topicName,
+      partition: index,
+      logEndOffset,
+    })
   }
 
   /** The partition has gone. True: its log was still to be opened, and no opening of it is under way. */
@@ -228,8 +233,8 @@ export class LogOpener implements AsyncDisposable {
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
     this.#options.logger.error(
-      'Cannot open the log of a partition, which is offline on this broker: trying again. Look at the disk',
-      { name: nameOf(replica), error },
+      'Cannot open the log of a partition, so it is offline on this broker; retrying. Check the disk',
+      { event: 'log.open-failed', name: nameOf(replica), error },
     )
   }
 
@@ -384,8 +389,8 @@ export class LogOpener implements AsyncDisposable {
     if (isWhole || this.#mayStartEmpty(replica)) return
     if (!this.#hasOtherCandidates(replica) && logEndOffset > logStartOffset) return
     this.#cut.add(key)
-    const known = durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'further, as the journal shows'
-    throw new DiskError(`Records are gone: the log was durable ${known}, and ends at ${logEndOffset}`, 'EIO')
+    const known = durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'beyond its end, according to the journal'
+    throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
   }
 
   /**
@@ -401,7 +406,7 @@ export class LogOpener implements AsyncDisposable {
     const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
     if (lost === null || this.#mayStartEmpty(replica)) return lost
     this.#cut.add(keyOfReplica(replica))
-    throw new DiskError(`Records are gone: the segment with base offset ${lost} is missing`, 'ENOENT')
+    throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
   }
 
   #hasOtherCandidates({ image }: Replica): boolean {

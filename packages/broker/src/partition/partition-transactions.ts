@@ -98,7 +98,7 @@ export class PartitionTransactions {
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }
     this.whenSafe().then(
-      () => this.#logger.error(LOST_MARKER, fields),
+      () => this.#logger.error(LOST_MARKER, { event: 'transaction.marker-lost', ...fields }),
       () => {},
     )
   }

@@ -78,7 +78,7 @@ export interface PartitionCluster extends LeaderCluster {
 }
 
 const HOMELESS =
-  'Cannot take records of a diskless topic, as this broker has no object store: start it with remote.log.storage.system.enable=true, and the object.store of the other brokers'
+  'Cannot accept records of a diskless topic because this broker has no object store. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export class Partition implements FollowedPartition, TieredPartition {
   /** Bytes that producers have sent to this leader, and that consumers have read. For the metrics. */
@@ -203,7 +203,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
   /** Only while another broker leads, or none. */
   get followerRole(): FollowerRole {
-    assert(this.#follower !== null, 'Only a partition that is led elsewhere follows')
+    assert(this.#follower !== null, 'Only a replica that is not the leader has a follower role')
     return this.#follower
   }
   /** Records below it are visible to consumers. */
@@ -266,7 +266,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   update(image: PartitionImage): void {
     this.#isIntact &&= isTrusted(image, this.#localBrokerId)
     assert(image.index === this.index, 'A partition keeps its index')
-    assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs rise')
+    assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs never decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
     // After a compacted watch, an image skips epochs, in which another broker may have led and uploaded.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
@@ -368,7 +368,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (this.#leader === null) return
     this.remote?.comparison.elected()
     // This broker was elected meanwhile, or before: its epoch begins where the log ends now.
-    assert(this.#leader.producersWaiting === 0, 'No producer waits for records that are cut')
+    assert(this.#leader.producersWaiting === 0, 'No producer waits for truncated records')
     this.#takeRole()
   }
 
@@ -485,7 +485,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert((this.#leader === null) !== (this.#follower === null), 'A partition has one role')
     this.#log.verify()
     this.#highWatermark.verify()
-    assert(this.knownStableOffset <= this.highWatermark, 'What is stable is committed')
+    assert(this.knownStableOffset <= this.highWatermark, 'The last stable offset does not exceed the high watermark')
     this.#leader?.verify()
   }
 
@@ -504,8 +504,9 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#cluster.probes?.reach('partition.log-failed')
     this.epochs.logFailed(this.#image)
     this.#logger.error(
-      'A partition is offline on this broker, as its log has failed: look at the disk. It is opened again when disk and files are there',
+      'A partition is offline on this broker because its log has failed. Check the disk; the log is reopened when the disk and its files are available',
       {
+        event: 'partition.offline',
         topic: this.topicName,
         partition: this.index,
         error,
@@ -518,7 +519,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Closes the files of a log that has failed, so that it can be opened again. Requests still get KAFKA_STORAGE_ERROR here. */
   async closeFailedLog(): Promise<void> {
-    assert(this.#isOffline, 'Only a log that has failed is closed below its partition')
+    assert(this.#isOffline, 'Only a failed log is closed while its partition is still open')
     await this.#log[Symbol.asyncDispose]()
   }
 

@@ -162,8 +162,8 @@ export class Partitions implements AsyncDisposable {
       this.#directories.scan()
       for (const error of this.directories.flatMap(({ checkpoints }) => checkpoints.damages)) {
         this.#options.logger.error(
-          'A checkpoint is damaged: its offsets are found in the logs again, and the start takes longer',
-          { error },
+          'A checkpoint file is corrupt. Its offsets are recovered from the logs, so the start takes longer',
+          { event: 'checkpoint.corrupt', error },
         )
       }
     }
@@ -387,7 +387,10 @@ async function closeEach(partitions: Iterator<Partition>, logger: Logger): Promi
     try {
       await next.value[Symbol.asyncDispose]()
     } catch (error) {
-      logger.error('Cannot close a log: the next start checks it. Look at the disk', { error })
+      logger.error('Cannot close a log, so the next start recovers it. Check the disk', {
+        event: 'log.close-failed',
+        error,
+      })
       wereClosed = false
     }
   }
@@ -420,7 +423,10 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
     // This only makes the next start slower.
-    logger.warn('Cannot write the state of the logs: the next start takes longer, and nothing is lost', { error })
+    logger.warn('Cannot write the log summaries. The next start takes longer, but no data is lost', {
+      event: 'log.summaries-write-failed',
+      error,
+    })
   }
 }
 

@@ -197,7 +197,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     } catch (error) {
       if (this.#isOver || clock.monotonicMs() - this.#leaseWarnedMs < LEASE_WARNING_INTERVAL_MS) return
       this.#leaseWarnedMs = clock.monotonicMs()
-      logger.warn('Cannot renew the lease on the object store: retrying. If this lasts, check the store', {
+      logger.warn('Cannot renew the lease on the object store; retrying. If this persists, check the store', {
+        event: 'object-store-lease.renewal-failed',
         ...taskFields('object-store'),
         error,
       })
@@ -210,7 +211,10 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const late = deferred<void>()
     const timer = timers.after(RELEASE_TIMEOUT_MS, late.resolve)
     const releasing = this.#store.lease.release().catch((error: unknown) => {
-      logger.info('Cannot release the lease on the object store: the next start waits until it expires', { error })
+      logger.info('Cannot release the lease on the object store: the next start waits until it expires', {
+        event: 'object-store-lease.release-failed',
+        error,
+      })
     })
     this.#track(releasing)
     await Promise.race([releasing, late.promise])
@@ -305,7 +309,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     if (error instanceof RemoteLogError) return
     if (error instanceof ObjectStoreError) return remote.errors.log(error)
     const { topicName: topic, index } = partition
-    this.#options.logger.error('Cannot copy a partition to the object store: trying again', {
+    this.#options.logger.error('Cannot upload a partition to the object store; retrying', {
+      event: 'tiering.upload-failed',
       ...taskFields('object-store'),
       topic,
       partition: index,
@@ -331,7 +336,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       this.#sweptMs = clock.monotonicMs()
     } catch (error) {
       if (!this.#isOver)
-        logger.warn('Cannot look for objects of deleted topics: trying again', {
+        logger.warn('Cannot scan for objects of deleted topics; retrying', {
+          event: 'tiering.topic-sweep-failed',
           ...taskFields('object-deletion'),
           error,
         })

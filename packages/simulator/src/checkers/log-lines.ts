@@ -10,12 +10,12 @@ import type { EventName, Events } from './events.ts'
 
 const COUNTED: ReadonlyMap<string, EventName> = new Map([
   [
-    'A partition is offline on this broker, as its log has failed: look at the disk. It is opened again when disk and files are there',
+    'A partition is offline on this broker because its log has failed. Check the disk; the log is reopened when the disk and its files are available',
     'log offline',
   ],
   ['A partition is online again', 'log online again'],
   ['Compacted a log', 'compaction'],
-  ['Deleted segments that retention.bytes does not keep', 'retention'],
+  ['Deleted segments due to retention.bytes', 'retention'],
 ])
 
 /** Errors that only mistakes in our own code throw. */

@@ -68,9 +68,10 @@ export function decodeCall(bytes: Buffer): ForwardedCall {
   const call = parse(bytes)
   const { method, args, caller } = call
   if (call.v !== VERSION || typeof method !== 'string' || !Object.hasOwn(METHODS, method)) {
-    throw new ProtocolError('UNSUPPORTED_VERSION', `The controller does not know the command ${String(method)}`)
+    throw new ProtocolError('UNSUPPORTED_VERSION', `The controller does not support the command ${String(method)}`)
   }
-  if (!Array.isArray(args)) throw new ProtocolError('INVALID_REQUEST', 'A forwarded command has arguments')
+  if (!Array.isArray(args))
+    throw new ProtocolError('INVALID_REQUEST', 'Malformed forwarded command: the arguments are missing')
   const known = { method: method as ControllerMethod, args }
   return caller === undefined ? known : { ...known, caller: callerOf(caller) }
 }
@@ -79,7 +80,10 @@ export function decodeCall(bytes: Buffer): ForwardedCall {
 function callerOf(value: unknown): Caller {
   const { principal, address } = (value ?? {}) as Fields
   if (typeof principal !== 'string' || typeof address !== 'string') {
-    throw new ProtocolError('INVALID_REQUEST', 'The caller of a forwarded command has a principal and an address')
+    throw new ProtocolError(
+      'INVALID_REQUEST',
+      'Malformed forwarded command: the caller needs a principal and an address',
+    )
   }
   return { principal, address }
 }
@@ -94,7 +98,8 @@ export function encodeResult(method: ControllerMethod, result: Result): Buffer {
 export function decodeResult(method: ControllerMethod, bytes: Buffer): Result {
   const result = parse(bytes)
   if (METHODS[method] === 'outcome') return read(result.outcome)
-  if (!Array.isArray(result.outcomes)) throw new ProtocolError('UNKNOWN_SERVER_ERROR', 'The controller made no sense')
+  if (!Array.isArray(result.outcomes))
+    throw new ProtocolError('UNKNOWN_SERVER_ERROR', 'Malformed response from the controller')
   return result.outcomes.map(read)
 }
 
@@ -179,7 +184,7 @@ function parse(bytes: Buffer): Fields {
   try {
     return JSON.parse(bytes.toString('utf8'), intoMaps) as Fields
   } catch (cause) {
-    throw new ProtocolError('INVALID_REQUEST', 'What brokers tell each other is not JSON', { cause })
+    throw new ProtocolError('INVALID_REQUEST', 'Malformed inter-broker message: invalid JSON', { cause })
   }
 }
 

@@ -27,5 +27,5 @@ export function planDeleteAcls(image: MetadataImage, filters: readonly AclFilter
 }
 
 function tooMany(): ProtocolError {
-  return new ProtocolError('INVALID_REQUEST', `A request may change ${ACLS_CHANGED_MAX} ACLs at most`)
+  return new ProtocolError('INVALID_REQUEST', `A request may change at most ${ACLS_CHANGED_MAX} ACLs`)
 }

@@ -146,7 +146,7 @@ function checkLevel({ features }: MetadataImage): void {
   const level = levelForLinks(features)
   if (level === null) return
   const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
-  throw new ProtocolError('UNSUPPORTED_VERSION', `Links need a higher feature level of this cluster. ${advice}`)
+  throw new ProtocolError('UNSUPPORTED_VERSION', `Links require a higher feature level in this cluster. ${advice}`)
 }
 
 /** A topic becomes a mirror when it is created, and is one, of the same source, until its copy has ended. */
@@ -155,7 +155,7 @@ function checkMirror(before: Values, after: Values): void {
   if (setting === undefined || (!after.has(setting) && before.has('mirror.promote'))) return
   const reason = before.has('mirror.link')
     ? 'the topic is promoted with ottla link promote'
-    : 'only a link makes mirrors (ottla link create)'
+    : 'only a link can create mirror topics (ottla link create)'
   throw new ProtocolError('INVALID_CONFIG', `Cannot change ${setting}: ${reason}`)
 }
 

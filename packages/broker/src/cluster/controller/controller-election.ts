@@ -53,7 +53,8 @@ export class ControllerElection {
     const { stopping, logger, timers } = this.#options
     const canRetry = (error: unknown): boolean => {
       if (!(error instanceof StoreUnavailable)) return false
-      logger.warn('This broker cannot become the controller, as the metadata store does not answer: trying again', {
+      logger.warn('Cannot run for controller because the metadata store is unavailable; retrying', {
+        event: 'controller.candidacy-failed',
         reason: error.message,
       })
       return true

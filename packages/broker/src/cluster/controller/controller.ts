@@ -357,7 +357,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     })
     this.#term = term
     this.#elected.resolve()
-    logger.debug('Elected controller', { controllerEpoch: epoch })
+    logger.debug('Elected controller', { event: 'controller.elected', controllerEpoch: epoch })
     const upkeep = [this.#balanceLeaders(ended), this.#removeTokens(ended)].map((work) =>
       work.catch((error) => this.#failed(error)),
     )
@@ -366,7 +366,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#term = null
     this.#elected = deferred()
     await Promise.all([reconciling, ...upkeep])
-    logger.debug('No longer controller', { controllerEpoch: epoch })
+    logger.debug('No longer controller', { event: 'controller.resigned', controllerEpoch: epoch })
   }
 
   /** Elects preferred leaders at each interval of the term. An election that fails is tried again at the next one. */

@@ -111,8 +111,9 @@ export class ElectionScheduler implements AsyncDisposable {
     }
     if (lines.length === 0) return
     logger.warn(
-      'Partitions have no leader, because live candidates have not reported their logs after an unclean shutdown: check the disks of these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
+      'Partitions have no leader because live candidates have not reported their logs after an unclean shutdown. Check the disks of these brokers. Otherwise the best live replica is elected after unclean.recovery.timeout.ms',
       {
+        event: 'election.awaiting-log-reports',
         timeoutMs: config().int('unclean.recovery.timeout.ms'),
         count: lines.length,
         replicas: lines.slice(0, NAMED_MAX).join('; '),
@@ -124,6 +125,7 @@ export class ElectionScheduler implements AsyncDisposable {
     this.#options.logger.warn(
       'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all their brokers, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
       {
+        event: 'election.no-candidates',
         count: stranded.length,
         partitions: stranded.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
       },
@@ -132,8 +134,9 @@ export class ElectionScheduler implements AsyncDisposable {
 
   #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
     this.#options.logger.warn(
-      'Partitions have no leader, because their live replicas had an unclean shutdown and other candidates are unavailable: start these brokers. Otherwise the best live replica leads after unclean.recovery.timeout.ms',
+      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start these brokers. Otherwise the best live replica is elected after unclean.recovery.timeout.ms',
       {
+        event: 'election.awaiting-candidates',
         brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],
         timeoutMs,
         count: waiting.length,

@@ -49,7 +49,7 @@ interface Proposal {
 }
 
 function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, proposed }: Proposal): string | null {
-  if (direction === 'unknown') return 'the type of the upgrade is not known'
+  if (direction === 'unknown') return 'the upgrade type is unknown'
   if (level < 0) return 'a level cannot be below 0'
   if (feature === undefined) return 'the feature is not supported'
   const { minVersion, maxVersion } = feature
@@ -57,8 +57,10 @@ function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, 
   const unable = unableBroker(image, name, level)
   if (unable !== null) return unable
   const current = image.features.levels.get(name) ?? 0
-  if (level < current && direction === 'upgrade') return `it is at ${current}, and a downgrade was not asked for`
-  if (level > current && direction !== 'upgrade') return `it is at ${current}, and a downgrade was asked for`
+  if (level < current && direction === 'upgrade')
+    return `the current level is ${current}, and no downgrade was requested`
+  if (level > current && direction !== 'upgrade')
+    return `the current level is ${current}, and a downgrade was requested`
   return lossyDowngrade(feature, level, current) ?? unmetNeed(feature, level, proposed)
 }
 
@@ -74,12 +76,12 @@ function unableBroker(image: MetadataImage, name: string, level: number): string
 /** Kafka refuses it both as a safe and as an unsafe downgrade. */
 function lossyDowngrade({ metadataChanges = [] }: SupportedFeature, level: number, current: number): string | null {
   const crossed = metadataChanges.find((change) => level < change && change <= current)
-  return crossed === undefined ? null : `metadata may be in the form that came with level ${crossed}`
+  return crossed === undefined ? null : `metadata may already use the format introduced by level ${crossed}`
 }
 
 function unmetNeed({ needs }: SupportedFeature, level: number, proposed: Levels): string | null {
   if (needs === undefined || level === 0 || (proposed.get(needs.name) ?? 0) >= needs.level) return null
-  return `it needs ${needs.name} at level ${needs.level}`
+  return `it requires ${needs.name} at level ${needs.level}`
 }
 
 function sameLevels(a: Levels, b: Levels): boolean {

@@ -39,7 +39,7 @@ export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: 
 export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
   const kept = INTERNAL[name]?.kept
   if (kept === undefined) return
-  const reason = `with another number of partitions most of the ${kept} in it would not be found any more`
+  const reason = `with a different partition count, most of the ${kept} stored in it could no longer be found`
   throw new ProtocolError('INVALID_PARTITIONS', `${name} must keep its ${partitions.length} partitions: ${reason}`)
 }
 
@@ -59,8 +59,8 @@ export function checkInternalPolicy(
   if (internal?.configs['cleanup.policy'] !== 'compact' || !new TopicConfig(config, after).deleted) return
   if (before !== null && new TopicConfig(config, before).deleted) return
   const policy = after.get('cleanup.policy')
-  const what = policy === undefined ? 'without a value of its own' : `with ${policy}`
-  const reason = `${what} the topic would delete ${internal.kept} that have not changed for long`
+  const what = policy === undefined ? 'without a topic-level value' : `with ${policy}`
+  const reason = `${what} the topic would delete ${internal.kept} that have not changed recently`
   throw new ProtocolError('INVALID_CONFIG', `${name} must keep cleanup.policy=compact: ${reason}`)
 }
 

@@ -106,7 +106,10 @@ export function planUnregisterBroker(
     return new ProtocolError('BROKER_ID_NOT_REGISTERED', `Broker ID ${brokerId} is not currently registered`)
   }
   if (!broker.fenced || image.sessions.has(brokerId)) {
-    return new ProtocolError('INVALID_REQUEST', `Cannot unregister broker ${brokerId}: it lives. Stop it first.`)
+    return new ProtocolError(
+      'INVALID_REQUEST',
+      `Cannot unregister broker ${brokerId}: it is still running. Stop it first.`,
+    )
   }
   const rulesOf = electionRules(image, config)
   const lastOf: string[] = []
@@ -122,7 +125,7 @@ export function planUnregisterBroker(
     const named = `${lastOf.slice(0, NAMED_MAX).join(', ')}${lastOf.length > NAMED_MAX ? ' and others' : ''}`
     return new ProtocolError(
       'INVALID_REQUEST',
-      `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Start it again. If its disk is lost, start an empty broker with this id, which says how these partitions begin empty.`,
+      `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Restart it. If its disk is lost, start an empty broker with this id; its log explains how to restart these partitions empty.`,
     )
   }
   const ifRevision = [

@@ -61,7 +61,7 @@ export function createdPartition(index: number, replicas: readonly number[], rul
   const isBelowMinimum = isr.length < requiredInSync({ replicas }, rules.minInSyncReplicas)
   const elr = rules.usesElr && isBelowMinimum ? replicas.filter((id) => !isr.includes(id)) : []
   const leader = isr[0] ?? NO_LEADER
-  assert(replicas.length > 0 && new Set(replicas).size === replicas.length, 'Each replica is on a broker of its own')
+  assert(replicas.length > 0 && new Set(replicas).size === replicas.length, 'Each replica is on a different broker')
   return { index, replicas, isr, leader, leaderEpoch: 0, partitionEpoch: 0, ...(elr.length > 0 && { elr }) }
 }
 
@@ -80,12 +80,12 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
   const isSameSets =
     sameSet(isr, before.isr) && sameSet(elr, elrOf(before)) && sameSet(lastKnownElr, lastKnownElrOf(before))
   if (!isLeaderChanged && isSameSets && isSameAssignment(assignment, assignmentOf(before))) return before
-  assert(leader === NO_LEADER || isr.includes(leader), 'A leader is in sync')
+  assert(leader === NO_LEADER || isr.includes(leader), 'The leader is in the ISR')
   assert(
     isr.every((id) => assignment.replicas.includes(id)),
-    'A member of the in-sync set is a replica',
+    'Each ISR member is a replica',
   )
-  assert(!elr.some((id) => isr.includes(id)), 'A replica is in sync or eligible, not both')
+  assert(!elr.some((id) => isr.includes(id)), 'No replica is in both the ISR and the ELR')
   return {
     index: before.index,
     replicas: assignment.replicas,

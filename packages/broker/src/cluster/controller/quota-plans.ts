@@ -30,7 +30,7 @@ export function planAlterQuotas(
   return alterations.map((alteration, i) => {
     const entity = entities[i]!
     if (entity instanceof ProtocolError) return entity
-    if (keys.indexOf(keys[i]!) !== keys.lastIndexOf(keys[i]!)) return invalid(`The entity ${keys[i]} comes twice`)
+    if (keys.indexOf(keys[i]!) !== keys.lastIndexOf(keys[i]!)) return invalid(`Duplicate quota entity ${keys[i]}`)
     return attempt(() => planEntity(image, entity, alteration.changes))
   })
 }

@@ -131,16 +131,18 @@ function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignmen
   if (leaving.length === 0) return
   if (leader === NO_LEADER) {
     throw badAssignment(
-      `Replica ${leaving.join(', ')} cannot be removed while the partition has no leader: it may have the last copy of some records. Start the brokers that are away, or elect a leader: ottla cluster elect-leaders --unclean`,
+      `Replica ${leaving.join(', ')} cannot be removed while the partition has no leader: it may have the last copy of some records. Start the offline brokers, or elect a leader: ottla cluster elect-leaders --unclean`,
     )
   }
   if (isr.some((id) => next.replicas.includes(id))) return
-  throw badAssignment(`No replica that has all of the partition would stay: ${isr.join(', ')} would leave`)
+  throw badAssignment(`No in-sync replica would remain: ${isr.join(', ')} would be removed`)
 }
 
 function fitting(partition: PartitionImage): PartitionImage {
   if (partitionBytesMax(partition.replicas) <= PARTITION_BYTES_MAX) return partition
-  throw badAssignment(`The partition would have too many replicas (${partition.replicas.length}) to be kept`)
+  throw badAssignment(
+    `The partition would have too many replicas (${partition.replicas.length}) to fit in the metadata store`,
+  )
 }
 
 function byId(a: number, b: number): number {

@@ -101,8 +101,8 @@ export function describeReplicas({ states }: ReplicaStates, elected?: number): s
 }
 
 function describeState(state: ReplicaState): string {
-  if (state === 'silent') return 'did not answer'
-  if (state === 'failed') return 'cannot use its log'
+  if (state === 'silent') return 'did not respond'
+  if (state === 'failed') return 'has an offline log'
   const { startOffset, endOffset, lastEpoch } = state
   if (endOffset <= startOffset)
     return endOffset === 0 ? 'has no records' : `has no records, and ends at offset ${endOffset}`

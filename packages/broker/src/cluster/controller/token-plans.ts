@@ -28,10 +28,10 @@ export function planCreateToken(
 ): Plan<TokenImage> | ProtocolError {
   const namesLength = [owner, requester, ...renewers].reduce((sum, { length }) => sum + length, 0)
   if (namesLength > NAMES_LENGTH_MAX) {
-    return new ProtocolError('INVALID_REQUEST', `The renewers have more than ${NAMES_LENGTH_MAX} characters`)
+    return new ProtocolError('INVALID_REQUEST', `The names of the renewers exceed ${NAMES_LENGTH_MAX} characters`)
   }
   const tooMany = tooManyOf(image, requester, renewers.length)
-  if (tooMany !== null) return new ProtocolError('POLICY_VIOLATION', `${requester} has created ${tooMany} already`)
+  if (tooMany !== null) return new ProtocolError('POLICY_VIOLATION', `${requester} has already created ${tooMany}`)
   const longestMs = config.int('delegation.token.max.lifetime.ms')
   const maxMs = later(nowMs, lifetimeMs > 0 ? Math.min(longestMs, lifetimeMs) : longestMs)
   const expiryMs = Math.min(maxMs, later(nowMs, config.int('delegation.token.expiry.time.ms')))

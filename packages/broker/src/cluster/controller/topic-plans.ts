@@ -162,7 +162,7 @@ function checkNewName(
   if (!ignoresCase) return
   const same = [...taken.values(), ...image.topicsByName.keys()].find((known) => isSameFile(known, name))
   if (same === undefined) return
-  const reason = 'the disk of this broker does not tell capital letters from small ones'
+  const reason = 'the file system of this broker is case-insensitive'
   throw new ProtocolError('INVALID_TOPIC_EXCEPTION', `Topic '${name}' collides with existing topic ${same}: ${reason}`)
 }
 
@@ -203,7 +203,7 @@ export function checkTiering(
   const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
   throw new ProtocolError(
     'UNSUPPORTED_VERSION',
-    `Tiered storage needs a higher feature level of this cluster. ${advice}`,
+    `Tiered storage requires a higher feature level in this cluster. ${advice}`,
   )
 }
 
@@ -215,7 +215,7 @@ export function checkTopicConfigs(configs: ReadonlyMap<string, string>, config: 
   if (length <= CONFIGS_LENGTH_MAX) return
   throw new ProtocolError(
     'INVALID_CONFIG',
-    `The topic's values have ${length} characters, at most ${CONFIGS_LENGTH_MAX}`,
+    `The topic's configuration values total ${length} characters; the limit is ${CONFIGS_LENGTH_MAX}`,
   )
 }
 

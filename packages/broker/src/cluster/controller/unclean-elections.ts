@@ -107,7 +107,7 @@ const RISKS = {
   timeout:
     'Elected leaders that had an unclean shutdown after unclean.recovery.timeout.ms, without the logs of all candidates: they may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
   unclean:
-    'Elected leaders that may lack acknowledged records, as no in-sync replica was left: compare what each replica had',
+    'Unclean leader election: no in-sync replica was left, so the new leaders may lack acknowledged records. Compare the offsets that each replica reported',
 } as const
 
 function report(outcomes: readonly ElectedPartition[], { recovery, counters, logger }: UncleanElectionOptions): void {
@@ -115,10 +115,18 @@ function report(outcomes: readonly ElectedPartition[], { recovery, counters, log
   const risky = elected.filter(({ replicas }) => replicas !== undefined)
   const complete = elected.length - risky.length
   counters.uncleanRecoveries.complete.add(complete)
-  if (complete > 0) logger.info('Elected leaders after comparing the logs of all candidates', { partitions: complete })
+  if (complete > 0)
+    logger.info('Elected leaders after comparing the logs of all candidates', {
+      event: 'election.recovery-completed',
+      partitions: complete,
+    })
   if (recovery === 'complete' || risky.length === 0) return
   counters.uncleanElections.add(risky.length)
   if (recovery === 'timeout') counters.uncleanRecoveries.timeout.add(risky.length)
   const named = risky.slice(0, NAMED_MAX).map(({ topic, index, replicas }) => `${topic}-${index}: ${replicas}`)
-  logger.warn(RISKS[recovery], { partitions: risky.length, replicas: named.join('; ') })
+  logger.warn(RISKS[recovery], {
+    event: recovery === 'timeout' ? 'election.recovery-timed-out' : 'election.unclean',
+    partitions: risky.length,
+    replicas: named.join('; '),
+  })
 }

@@ -88,8 +88,9 @@ export class DataGenerations implements AsyncDisposable {
     } catch (error) {
       if (signal.aborted) return
       logger.error(
-        'An old copy of the data of this broker may pass for the newest from now on: start the broker again',
+        "Cannot advance the data generation, so a stale copy of this broker's data may go undetected. Restart the broker",
         {
+          event: 'data-generation.update-failed',
           error,
         },
       )

@@ -87,7 +87,7 @@ test('a refused login is told once, and tried again a second later', async () =>
   peer.on(SaslAuthenticate, () => answer)
   peer.on(Envelope, () => ({ errorCode: 0, responseData: null }))
   for (const logins of [1, 1, 2, 2]) {
-    const connecting = assert.rejects(w.connecting(), refused(/login of "peer" has failed: wrong/))
+    const connecting = assert.rejects(w.connecting(), refused(/authentication of "peer" failed: wrong/))
     await w.time.settle()
     await connecting
     assert.deepEqual([peer.count(SaslAuthenticate), w.network.openEnds], [logins, 0])
@@ -103,7 +103,7 @@ test('a refused login is told once, and tried again a second later', async () =>
 test('a broker without a user for a listener with a login says so, and leaves no connection behind', async () => {
   const w = fixture('SASL_PLAINTEXT', { problem: 'no user' })
   await FakeBroker.start(w.host, w.address.port)
-  const connecting = assert.rejects(w.connecting(), refused(/wants a login from brokers.*no user/))
+  const connecting = assert.rejects(w.connecting(), refused(/requires SASL authentication from brokers.*no user/))
   await w.time.settle()
   await connecting
   assert.equal(w.network.openEnds, 0)
@@ -113,8 +113,8 @@ test('a broker without a user for a listener with a login says so, and leaves no
 const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] = [
   ['says nothing', () => {}, /no answer/],
   ['sends half an answer', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /no answer/],
-  ['sends too much', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too long/],
-  ['sends what is no length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too long/],
+  ['sends too much', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too large/],
+  ['sends what is no length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too large/],
   ['leaves', (peer) => peer.destroy(), /closed the connection/],
 ]
 
@@ -140,7 +140,7 @@ test('a connection that is not needed any more ends during the login', async () 
     peer.handlers = { onData: () => {}, onClose: () => {} }
   }
   await w.host.listen({ host: '', port: w.address.port, accept })
-  const connecting = assert.rejects(w.connecting(), refused(/not needed any more/))
+  const connecting = assert.rejects(w.connecting(), refused(/no longer needed/))
   await w.time.settle()
   w.abort.abort()
   await connecting

@@ -110,7 +110,7 @@ export class PeerNetwork implements Network {
     if (!peer.listener.securityProtocol.endsWith('SSL')) return {}
     const tls = this.#options.tls(peer.listener.name)
     if (tls !== null) return { tls }
-    const why = `Broker ${peer.broker.id} listens with TLS for brokers, and this broker has no certificate for that`
+    const why = `Broker ${peer.broker.id} requires TLS on its inter-broker listener, and this broker has no certificate for it`
     throw new NetworkError(`${why}: see inter.broker.listener.name`, 'EACCES')
   }
 
@@ -121,7 +121,7 @@ export class PeerNetwork implements Network {
     const login = this.#options.login(name)
     if (!('problem' in login)) return login
     throw new NetworkError(
-      `Broker ${id} wants a login from brokers, and this broker has none: ${login.problem}`,
+      `Broker ${id} requires SASL authentication from brokers, and this broker has no credentials: ${login.problem}`,
       'EACCES',
     )
   }
@@ -134,7 +134,8 @@ export class PeerNetwork implements Network {
       this.#refused.delete(id)
     } catch (error) {
       if (!(error instanceof LoginRefused)) throw error
-      if (!this.#refused.has(id)) logger.error(error.message, { brokerId: id })
+      if (!this.#refused.has(id))
+        logger.error(error.message, { event: 'broker.peer-authentication-failed', brokerId: id })
       this.#refused.set(id, { error, atMs: clock.monotonicMs() })
       throw error
     }
@@ -171,12 +172,12 @@ async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Rand
   const { errorCode, mechanisms } = await requests.ask(SaslHandshake, 1, { mechanism })
   if (errorCode !== 0) {
     const accepted = mechanisms.length === 0 ? errorName(errorCode) : `it accepts ${mechanisms.join(', ')}`
-    throw refused(`it has no login with ${mechanism}, ${accepted}`)
+    throw refused(`it does not support the SASL mechanism ${mechanism}, ${accepted}`)
   }
   const ask = async (text: string): Promise<string> => {
     const answer = await requests.ask(SaslAuthenticate, 1, { authBytes: Buffer.from(text) })
     if (answer.errorCode === 0) return answer.authBytes.toString()
-    throw refused(`the login of "${username}" has failed: ${answer.errorMessage ?? errorName(answer.errorCode)}`)
+    throw refused(`authentication of "${username}" failed: ${answer.errorMessage ?? errorName(answer.errorCode)}`)
   }
   if (mechanism === 'PLAIN') {
     await ask(`\0${username}\0${password}`)
@@ -208,7 +209,7 @@ class OpeningRequests implements Disposable {
   readonly #connection: Connection
   readonly #options: OpeningRequestsOptions
   readonly #timer: Timer
-  readonly #abort = (): void => this.#fail('the connection is not needed any more')
+  readonly #abort = (): void => this.#fail('the connection is no longer needed')
   #received = Buffer.alloc(0)
   #reply: Deferred<Buffer> | null = null
   #failure: NetworkError | null = null
@@ -250,7 +251,7 @@ class OpeningRequests implements Disposable {
     if (this.#received.length < SIZE_BYTES) return
     const end = SIZE_BYTES + this.#received.readUInt32BE(0)
     if (end > OPENING_REPLY_BYTES_MAX || this.#received.length > OPENING_REPLY_BYTES_MAX)
-      return this.#fail('its answer is too long')
+      return this.#fail('its response is too large')
     if (this.#received.length < end) return
     this.#reply?.resolve(this.#received.subarray(SIZE_BYTES, end))
     this.#received = Buffer.alloc(0)

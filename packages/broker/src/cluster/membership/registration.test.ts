@@ -132,7 +132,7 @@ test('two brokers of one address are refused, unless the other has just died', a
     onFailure: () => {},
     broker: { ...plaintext(2), listeners: taken },
   }
-  const refused = assert.rejects(Registration.register(options), /as host-1:9092: broker 1 is/)
+  const refused = assert.rejects(Registration.register(options), /advertise host-1:9092: broker 1 already/)
   await timers.run(18_000)
   await refused
   assert.equal(broker.image().brokers.has(2), false)

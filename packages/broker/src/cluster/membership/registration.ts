@@ -183,8 +183,9 @@ export class Registration implements AsyncDisposable {
         if (this.#stop.signal.aborted) return
         this.session.ended()
         this.#options.logger.warn(
-          'The session of this broker has ended, so others took its partitions over: it comes back by itself. If this repeats, look at its load and its network',
+          'The session of this broker has ended, and other brokers took over its partitions. It rejoins automatically. If this recurs, check its load and its network',
           {
+            event: 'session.ended',
             brokerId: this.#options.broker.id,
           },
         )
@@ -260,7 +261,8 @@ async function endPredecessor(options: RegistrationOptions): Promise<void> {
   const { image } = watcher
   const session = image.sessions.get(broker.id)
   if (session === undefined || !isSuccessor(image.brokers.get(broker.id), options)) return
-  logger.info('The last process of this broker did not stop in order: its session is revoked', {
+  logger.info('The previous process of this broker did not shut down cleanly; revoking its session', {
+    event: 'session.predecessor-revoked',
     brokerId: broker.id,
   })
   await settled(
@@ -288,7 +290,10 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
     return session === undefined || session.incarnation === broker.incarnation
   }
   if (isFree(watcher.image)) return
-  logger.info('Another process was this broker a moment ago: waiting for its session to end', { brokerId: broker.id })
+  logger.info('Another process still has a session with this broker id; waiting for the session to end', {
+    event: 'registration.id-in-use',
+    brokerId: broker.id,
+  })
   await untilSessionEnds(options, isFree, () => duplicate(broker.id))
 }
 
@@ -300,12 +305,15 @@ async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
   const { watcher, logger } = options
   const holder = holderOfAddress(watcher.image, options)
   if (holder === null) return
-  logger.info('Another broker had this address a moment ago: waiting for its session to end', { brokerId: holder.id })
+  logger.info('Another broker with a session advertises this address; waiting for the session to end', {
+    event: 'registration.address-in-use',
+    brokerId: holder.id,
+  })
   const isFree = (image: MetadataImage): boolean => holderOfAddress(image, options) === null
   await untilSessionEnds(options, isFree, () => {
     const { id, host, port } = holder
     return new DuplicateBrokerError(
-      `Cannot be told to others as ${host}:${port}: broker ${id} is. Set advertised.listeners to an address of this machine.`,
+      `Cannot advertise ${host}:${port}: broker ${id} already advertises this address. Set advertised.listeners to an address of this machine.`,
     )
   })
 }
@@ -357,12 +365,12 @@ function leadsForOthers(image: MetadataImage, brokerId: number): boolean {
 
 function duplicate(id: number): DuplicateBrokerError {
   return new DuplicateBrokerError(
-    `Cannot be broker ${id}: another process is. Stop that one first, or give this one an id of its own with node.id.`,
+    `Cannot register as broker ${id}: another process is using this id. Stop that process first, or set a different node.id.`,
   )
 }
 
 function unregistered(id: number): UnregisteredBrokerError {
   return new UnregisteredBrokerError(
-    `Cannot go on: broker ${id} was unregistered while the cluster did not hear of it. Start it again to have it join anew.`,
+    `Cannot continue: broker ${id} was unregistered while it had no session. Restart it to rejoin the cluster.`,
   )
 }

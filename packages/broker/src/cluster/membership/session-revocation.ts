@@ -43,15 +43,15 @@ export class SessionRevocation {
     this.#revoked.set(brokerId, session.incarnation)
     const isExpected = session.stopping || isStopping()
     logger[isExpected ? 'debug' : 'warn'](
-      'A broker refuses connections, so others take its partitions over: unless it was stopped on purpose, start it again',
-      { brokerId },
+      'A broker refuses connections, so its partitions fail over to other brokers. Restart it unless it was stopped on purpose',
+      { event: 'session.revoked', brokerId },
     )
     try {
       await store.commit(planRevocation(watcher.image, brokerId, session.revision))
     } catch (error) {
       logger[isExpected ? 'debug' : 'warn'](
-        'Cannot end the session of a broker that refuses connections: others take its partitions over when the session ends by itself',
-        { brokerId, error },
+        'Cannot revoke the session of a broker that refuses connections; its partitions fail over when the session expires',
+        { event: 'session.revocation-failed', brokerId, error },
       )
     }
   }

@@ -88,8 +88,9 @@ export class SilentLeaders {
       if (ends === null) continue
       this.#revoked.set(leaderId, session.revision)
       this.#options.logger.warn(
-        'A leader does not answer its followers, so others take its partitions over: look at the disk, the load and the network of that broker',
+        'A leader does not respond to its followers, so its partitions fail over to other brokers. Check the disk, the load and the network of that broker',
         {
+          event: 'leader.unresponsive',
           brokerId: leaderId,
         },
       )
@@ -112,10 +113,14 @@ export class SilentLeaders {
     try {
       return (await store.commit(request)).type === 'committed'
     } catch (error) {
-      logger.warn('Cannot write into the metadata store that a leader does not answer: trying again while it is so', {
-        brokerId: leaderId,
-        error,
-      })
+      logger.warn(
+        'Cannot write the report of an unresponsive leader to the metadata store; retrying while it is unresponsive',
+        {
+          event: 'leader.report-failed',
+          brokerId: leaderId,
+          error,
+        },
+      )
       return false
     }
   }

@@ -136,7 +136,12 @@ test('objects of other processes and of removed brokers are deleted after a quar
   assert.equal((await w.left()).length, 6)
   const warnings = w.logger.lines.filter(({ level }) => level === 'warn')
   assert.equal(warnings.length, 3)
-  assert.deepEqual(warnings[0]!.fields, { prefix: `diskless/c/1/${OTHER}/`, objects: 1, bytes: 1 })
+  assert.deepEqual(warnings[0]!.fields, {
+    event: 'diskless.unknown-objects-quarantined',
+    prefix: `diskless/c/1/${OTHER}/`,
+    objects: 1,
+    bytes: 1,
+  })
   w.time.jumpWall(1)
   assert.equal(await restarted.run(), true)
   assert.deepEqual(await w.left(), [OBJECT(0), '1/notes', `10/${registered.id}/0000000000`])
@@ -224,7 +229,7 @@ test('a partition that blocks the round is named in the log and counted', async 
   await w.sweep.run()
   assert.deepEqual(
     w.logger.lines.map(({ fields }) => fields),
-    [{ partitions: 'd-1', count: 1, task: 'object-deletion', waitedMs: ROUND_MS_MAX }],
+    [{ event: 'diskless.sweep-blocked', partitions: 'd-1', count: 1, task: 'object-deletion', waitedMs: ROUND_MS_MAX }],
   )
   assert.equal(w.sweep.stats.blockingPartitions, 1)
   w.starts[1] = 5

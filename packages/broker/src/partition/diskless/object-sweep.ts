@@ -210,6 +210,7 @@ export class ObjectSweep {
     logger.warn(
       'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors (ottla topic describe)',
       {
+        event: 'diskless.sweep-blocked',
         ...taskFields('object-deletion'),
         partitions: partitions.join(', '),
         count: waiting.size,
@@ -265,10 +266,14 @@ export class ObjectSweep {
     const entry = after.quarantined.get(id)
     if (entry !== undefined && entry.sinceMs !== before.quarantined.get(id)?.sinceMs) {
       probes?.reach('diskless.objects-quarantined')
-      if (id === previousWriter()) logger.info(LEFT_BY_RESTART, fields)
-      else logger.warn(UNKNOWN_WRITER, fields)
+      if (id === previousWriter())
+        logger.info(LEFT_BY_RESTART, { event: 'diskless.previous-objects-quarantined', ...fields })
+      else logger.warn(UNKNOWN_WRITER, { event: 'diskless.unknown-objects-quarantined', ...fields })
     } else if (after.deleted.get(id) !== before.deleted.get(id)) {
-      logger.info('Deleting diskless objects whose quarantine has ended', fields)
+      logger.info('Deleting diskless objects whose quarantine has ended', {
+        event: 'diskless.quarantine-ended',
+        ...fields,
+      })
     }
   }
 }

@@ -158,8 +158,9 @@ export class SharedObjects implements AsyncDisposable {
     try {
       if (await this.#sweep.run()) waitMs = intervalMs
     } catch (error) {
-      const problem = 'Cannot delete objects of diskless topics that are not needed any more: trying again'
-      if (!store.isEnding) logger.warn(problem, { ...taskFields('object-deletion'), error })
+      const problem = 'Cannot delete unreferenced objects of diskless topics; retrying'
+      if (!store.isEnding)
+        logger.warn(problem, { event: 'diskless.sweep-failed', ...taskFields('object-deletion'), error })
     } finally {
       this.#isSweeping = false
       this.#sweepDueMs = clock.monotonicMs() + waitMs

@@ -167,7 +167,7 @@ test('committed records are durable in a copy before they are truncated, and the
   assert.deepEqual(parts.disk.readFile(SAVED), bytes)
   const { level, fields } = parts.logger.lines.at(-1)!
   const place = { topic: 't', partition: 0, offset: 4, endOffset: 8, highWatermark: 6, path: SAVED }
-  assert.deepEqual([level, fields], ['error', place])
+  assert.deepEqual([level, fields], ['error', { event: 'replica.truncated-records-saved', ...place }])
   assert.equal(new TruncatedRecords(parts, '/data').bytes().committed, bytes.length)
   assert.deepEqual(reasons(), ['committed'])
   parts.disk.remove(SAVED)

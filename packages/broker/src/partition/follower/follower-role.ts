@@ -178,8 +178,8 @@ export class FollowerRole implements FollowingLog {
       if (!this.#host.follows(this)) return
       this.#tell(
         isForeign
-          ? 'The files of a replica were copied from another cluster, and its leader does not have them: the replica begins anew with what the leader has. To bring a log in, copy it to the only replica'
-          : 'A replica copies its partition anew, because its leader has removed what would come next: there is nothing to do',
+          ? "A replica's files were copied from another cluster, and its leader does not have these records. The replica discards them and fetches the leader's log. To import a log, copy it to a partition with a single replica"
+          : 'A replica is fetching its partition from the start because the leader has removed the records that it needs next. No action is needed',
         startOffset,
       )
       return this.#beginAt(startOffset)
@@ -271,6 +271,13 @@ export class FollowerRole implements FollowingLog {
 
   #tell(message: string, offset: number): void {
     const { topicName: topic, index, log, logger, highWatermark } = this.#host
-    logger.warn(message, { topic, partition: index, offset, highWatermark, logEndOffset: log.logEndOffset })
+    logger.warn(message, {
+      event: 'replica.restarted',
+      topic,
+      partition: index,
+      offset,
+      highWatermark,
+      logEndOffset: log.logEndOffset,
+    })
   }
 }

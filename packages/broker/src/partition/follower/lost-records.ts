@@ -56,7 +56,12 @@ export async function saveLostRecords(
     const what = `Cannot truncate "${topicName}-${index}" to offset ${offset}: saving its records failed`
     throw new Error(`${what}: ${cause.message}`, { cause })
   })
-  if (path !== null) logger[reason === 'unclean-election' ? 'warn' : 'error'](MESSAGES[reason], { ...fields, path })
+  if (path !== null)
+    logger[reason === 'unclean-election' ? 'warn' : 'error'](MESSAGES[reason], {
+      event: 'replica.truncated-records-saved',
+      ...fields,
+      path,
+    })
 }
 
 /** Null if none of the records was committed. */

@@ -157,7 +157,7 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   /** Called for a silent leader. A new connection may take another route, or find that nothing listens any more. */
   reconnect(): void {
-    this.#connection?.giveUp('the leader is silent')
+    this.#connection?.giveUp('the leader is unresponsive')
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -305,21 +305,24 @@ export class ReplicaFetcher implements AsyncDisposable {
     const fields = { topic, partition: index, leaderEpoch, leader: this.#options.leaderId, error: name }
     if (name === 'OFFSET_OUT_OF_RANGE') {
       this.#options.logger.warn(
-        'The leader cannot continue the log of this replica: the replica is cut, or copies the partition anew',
-        fields,
+        'The fetch offset of this replica is out of range on the leader; truncating the log, or fetching the partition from the start',
+        { event: 'replica.offset-out-of-range', ...fields },
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
     if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.isTiered) {
       this.#options.logger.info(
-        'The object store has what this replica lacks: it copies the rest from its leader',
-        fields,
+        'The records that this replica lacks are in tiered storage; fetching the remainder from the leader',
+        { event: 'replica.offset-moved-to-tiered-storage', ...fields },
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
     // The connection began before this broker knew that the leader controls access, so it brought no proof (peer-network.ts).
-    if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader takes this broker for a client')
-    this.#options.logger.debug('The leader refuses a fetch: trying again later', fields)
+    if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader treats this broker as a client')
+    this.#options.logger.debug('The leader rejected a fetch; retrying later', {
+      event: 'replica.fetch-rejected',
+      ...fields,
+    })
     throw new RefusedError()
   }
 
@@ -348,7 +351,7 @@ export class ReplicaFetcher implements AsyncDisposable {
       topics: [{ name, partitions: [{ partitionIndex, currentLeaderEpoch, timestamp }] }],
     })
     const found = answer.topics[0]!.partitions[0]!
-    if (found.errorCode !== 0) throw new Error(`The leader does not tell its offsets: ${errorName(found.errorCode)}`)
+    if (found.errorCode !== 0) throw new Error(`Cannot list the offsets of the leader: ${errorName(found.errorCode)}`)
     return found.offset
   }
 
@@ -394,8 +397,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#stop.signal.aborted || error instanceof RefusedError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
-      'A replica cannot store what its leader has sent: trying again. If this lasts, look at the disk',
-      { ...taskFields('replication'), ...fields },
+      'A replica cannot append the records that it fetched; retrying. If this persists, check the disk',
+      { event: 'replica.append-failed', ...taskFields('replication'), ...fields },
     )
   }
 
@@ -409,7 +412,7 @@ export class ReplicaFetcher implements AsyncDisposable {
   async #connected(): Promise<BrokerConnection> {
     if (this.#connection !== null && !this.#connection.isClosed) return this.#connection
     const address = this.#options.address()
-    if (address === undefined) throw new Error(`Broker ${this.#options.leaderId} has no address for other brokers`)
+    if (address === undefined) throw new Error(`Broker ${this.#options.leaderId} has no inter-broker listener`)
     const { network, clock, timers, localBrokerId, leaderId } = this.#options
     this.#followed.session.reset()
     this.#takesExtensions = false
@@ -438,7 +441,12 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.#refusals = isRefused(error) ? this.#refusals + 1 : 0
     if (this.#refusals === REFUSALS_SUSPICIOUS) this.#options.onRefused(this.#options.leaderId)
     const { leaderId: leader, random, logger } = this.#options
-    if (this.#failures === 1) logger.info('Lost the connection to a leader: trying again', { leader, error })
+    if (this.#failures === 1)
+      logger.info('Lost the connection to a leader; reconnecting', {
+        event: 'replica.leader-connection-lost',
+        leader,
+        error,
+      })
     const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_FIRST_MS * 2 ** Math.min(10, this.#failures - 1))
     // Half of the wait is random, so that brokers that lost the same leader do not come back at the same time.
     await this.#sleep((waitMs * (1 + random.float())) / 2)

@@ -127,8 +127,8 @@ export class BatchInspector implements AsyncDisposable {
     if (this.#stop.signal.aborted || nowMs < this.#threadFailedMs + THREAD_RETRY_MS) return null
     this.#threadFailedMs = nowMs
     logger.warn(
-      'The thread for compressed batches has failed, so for the next minute they can delay other requests: if this repeats, please report this error',
-      { error },
+      'The compression thread has failed, so compressed batches may delay other requests for the next minute. If this recurs, please report this error',
+      { event: 'compression-thread.failed', error },
     )
     return null
   }

@@ -64,7 +64,7 @@ export function renumbered(
       value: cursor.value(),
       headers: cursor.headers(),
     })
-    assert(appended, 'A builder without a bound takes every record')
+    assert(appended, 'An unbounded builder accepts every record')
   }
   if (cursor.position !== section.length) return { index: count, fault: 'bytes-left' }
   const attributes = batchAttributes(buffer, at)

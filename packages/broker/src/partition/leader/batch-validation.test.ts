@@ -92,8 +92,8 @@ const REFUSALS: readonly (readonly [name: string, error: string, change: Bad, ru
 const messages: Record<string, RegExp> = {
   'a base offset that is not 0': /base offset/,
   'an empty range of offsets': /offset range/,
-  'no records': /claims 0 records/,
-  'another count than offsets': /3 records over 2 offsets/,
+  'no records': /invalid record count: 0/,
+  'another count than offsets': /3 records, but spans 2 offsets/,
   'the control flag': /control records/,
   'a producer id without a sequence': /sequence/,
   'an unknown codec': /unknown compression codec/,

@@ -148,7 +148,7 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   if (refusal) return refusal
   const { buffer, at, end } = batch
   const codec = codecOf(compressionOf(batchAttributes(buffer, at)))
-  if (codec === undefined) return refuse('INVALID_RECORD', 'The batch names an unknown compression codec')
+  if (codec === undefined) return refuse('INVALID_RECORD', 'The batch has an unknown compression codec')
   const section =
     codec === 'none'
       ? { buffer, start: at + BATCH_OVERHEAD, end }
@@ -175,16 +175,16 @@ function checkEnvelope({ buffer, at }: BatchToValidate, rules: AppendRules): Bat
     const message = `The batch has ${batchSize(buffer, at)} bytes, max.message.bytes allows ${rules.maxMessageBytes}`
     return refuse('MESSAGE_TOO_LARGE', message)
   }
-  return checkCrc(buffer, at) ? null : refuse('CORRUPT_MESSAGE', 'The checksum of the batch is wrong')
+  return checkCrc(buffer, at) ? null : refuse('CORRUPT_MESSAGE', 'The batch has an invalid checksum')
 }
 
 function checkHeader({ buffer, at, isInternal }: BatchToValidate): BatchRefusal | null {
   const count = batchRecordCount(buffer, at)
   const countFromOffsets = batchLastOffsetDelta(buffer, at) + 1
   if (countFromOffsets <= 0) return refuse('INVALID_RECORD', 'The batch has an invalid offset range')
-  if (count <= 0) return refuse('INVALID_RECORD', `The batch claims ${count} records`)
+  if (count <= 0) return refuse('INVALID_RECORD', `The batch has an invalid record count: ${count}`)
   if (countFromOffsets !== count) {
-    return refuse('INVALID_RECORD', `The batch claims ${count} records over ${countFromOffsets} offsets`)
+    return refuse('INVALID_RECORD', `The batch declares ${count} records, but spans ${countFromOffsets} offsets`)
   }
   if (isControl(batchAttributes(buffer, at))) return refuse('INVALID_RECORD', 'Clients may not write control records')
   if (isInternal !== true && batchProducerId(buffer, at) >= 0 && batchBaseSequence(buffer, at) < 0) {

@@ -104,7 +104,10 @@ export class IsrChanges {
       return typeof answer === 'string' && one.isCurrent()
     })
     if (undecided.length === 0) return
-    logger.debug('The controller did not take all changes of in-sync sets: trying again', { count: undecided.length })
+    logger.debug('The controller did not accept all ISR changes; retrying', {
+      event: 'isr.change-retried',
+      count: undecided.length,
+    })
     await timers.sleep(RETRY_MS)
     for (const one of undecided) if (one.isCurrent()) this.#waiting.push({ ...one, isRepeated: true })
   }

@@ -168,7 +168,7 @@ export class LeaderAppends {
         resolve(appended)
       },
     })
-    if (!isTaken) return refuse('KAFKA_STORAGE_ERROR', 'Too many records wait for the object store')
+    if (!isTaken) return refuse('KAFKA_STORAGE_ERROR', 'Too many records are waiting for upload to the object store')
     return { kind: 'storing', result, whenRoom: objects.whenRoom }
   }
 

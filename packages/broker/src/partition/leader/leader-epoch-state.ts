@@ -181,7 +181,7 @@ export class LeaderTerm {
 
   /** Takes over the newest partition state from the controller. This settles a proposal that was based on an older state. */
   update(set: ReplicaSet, nowMs: number): void {
-    assert(set.partitionEpoch >= this.#set.partitionEpoch, 'Partition epochs rise')
+    assert(set.partitionEpoch >= this.#set.partitionEpoch, 'Partition epochs never decrease')
     for (const id of this.#set.isr) if (!set.isr.includes(id)) forgetCatchUp(this.#followers.get(id))
     this.#set = set
     if (this.#proposal !== null && this.#proposal.partitionEpoch < set.partitionEpoch) this.#proposal = null
@@ -276,7 +276,7 @@ export class LeaderTerm {
    */
   highWatermark(own: LeaderProgress, minInSyncReplicas: number): number {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
-    assert(own.syncedOffset <= own.writtenOffset, 'Only what is written is synced')
+    assert(own.syncedOffset <= own.writtenOffset, 'The synced offset does not exceed the written offset')
     // It is not known which `acks` the batches of an earlier term had.
     let end = own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : countedEnd(own)
     for (const id of this.#set.isr) end = Math.min(end, this.#confirmedEndOf(id))
@@ -371,7 +371,7 @@ export class LeaderTerm {
 
   #propose(ids: readonly number[]): IsrProposal {
     assert(this.#proposal === null, 'One change of the ISR at a time')
-    assert(ids.includes(this.#localId), 'The leader is in sync')
+    assert(ids.includes(this.#localId), 'The leader is in the ISR')
     assert(new Set(ids).size === ids.length, 'The ISR has each replica once')
     const isr = ids.map((id) => ({ id, brokerEpoch: this.#brokerEpochOf(id) }))
     this.#proposal = { partitionEpoch: this.#set.partitionEpoch, isr }
@@ -397,16 +397,16 @@ export class LeaderTerm {
   /** Checks what is known of the replicas, for tests. O(replicas). */
   verify(logEndOffset: number): void {
     const { replicas, isr } = this.#set
-    assert(isr.includes(this.#localId), 'The leader is in sync')
+    assert(isr.includes(this.#localId), 'The leader is in the ISR')
     assert(
       isr.every((id) => replicas.includes(id)),
-      'What is in sync is a replica',
+      'Each ISR member is a replica',
     )
     assert(this.#followers.size === replicas.length - 1, 'All other replicas are followers')
     assert(this.#epochStartOffset <= logEndOffset, 'A leader epoch begins within the log')
     for (const [id, { syncedOffset }] of this.#followers) {
       assert(replicas.includes(id) && id !== this.#localId, 'A follower is another replica')
-      assert(syncedOffset <= logEndOffset, 'A follower has nothing that its leader lacks')
+      assert(syncedOffset <= logEndOffset, 'No follower is ahead of its leader')
     }
   }
 

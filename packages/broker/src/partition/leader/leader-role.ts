@@ -88,7 +88,7 @@ export class LeaderRole {
 
   /** This broker leads in a new epoch too, or the log was cut after the election. The caller calls `advance` next. */
   beginTerm(image: PartitionImage): void {
-    assert(!this.#isOver, 'A role that has ended does not begin again')
+    assert(!this.#isOver, 'An ended leader role is not restarted')
     this.#image = image
     this.#term = this.#newTerm()
   }
@@ -370,7 +370,7 @@ export class LeaderRole {
 
   /** Checks what the leader knows of its replicas and its producers, for tests. */
   verify(): void {
-    assert(!this.#isOver, 'Another broker leads after the end of the role')
+    assert(!this.#isOver, 'The leader role has not ended')
     this.#term.verify(this.#log.logEndOffset)
     this.#acknowledgements.verify(this.#highWatermark.offset, this.#log)
   }

@@ -87,7 +87,7 @@ test('a failure rejects all waiters and leaves no timer', async () => {
 test('waiters need ascending offsets', () => {
   const { waiters } = fixture()
   void waiters.wait(5, 1000)
-  assert.throws(() => void waiters.wait(4, 1000), /ascending offsets/)
+  assert.throws(() => void waiters.wait(4, 1000), /ascending offset order/)
 })
 
 test('the queue does not grow with waiters that have ended', async () => {

@@ -38,7 +38,7 @@ export class OffsetWaiters {
   wait(offset: number, timeoutMs: number): Promise<void> {
     const deadlineMs = Math.ceil(this.#clock.monotonicMs() + timeoutMs)
     const last = this.count > 0 ? this.#waiters[this.#waiters.length - 1]! : null
-    assert(last === null || last.offset <= offset, 'Waiters come with ascending offsets')
+    assert(last === null || last.offset <= offset, 'Waiters are added in ascending offset order')
     if (last !== null && last.offset === offset && last.deadlineMs === deadlineMs) return last.done.promise
     const waiter = { offset, deadlineMs, done: deferred<void>() }
     this.#waiters.push(waiter)
@@ -64,7 +64,7 @@ export class OffsetWaiters {
   verify({ passedOffset, logEndOffset }: { readonly passedOffset: number; readonly logEndOffset: number }): void {
     let lastOffset = passedOffset + 1
     for (const { offset } of this.#waiters.slice(this.#head)) {
-      assert(offset > passedOffset, 'Nobody waits for what has happened')
+      assert(offset > passedOffset, 'No waiter is left for an offset that has been passed')
       assert(offset >= lastOffset && offset <= logEndOffset, 'Waiters are in the order of the log')
       lastOffset = offset
     }

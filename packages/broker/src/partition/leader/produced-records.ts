@@ -28,16 +28,17 @@ export type ProducedRecords =
 export function checkProducedRecords(records: Buffer, options: { zstdAllowed: boolean }): ProducedRecords {
   const first = shapeOf(records, 0)
   if (typeof first !== 'number') return first
-  if (first === 0) return refuse('INVALID_RECORD', 'Produce needs exactly one whole record batch for each partition')
+  if (first === 0)
+    return refuse('INVALID_RECORD', 'Produce requires exactly one complete record batch for each partition')
   if (batchMagic(records, 0) !== MAGIC_V2)
-    return refuse('INVALID_RECORD', 'Produce takes record batches of version 2 only')
+    return refuse('INVALID_RECORD', 'Produce accepts only record batches of version 2')
   if (first < BATCH_OVERHEAD) return refuse('CORRUPT_MESSAGE', 'The record batch is shorter than its header')
   const zstd = compressionOf(batchAttributes(records, 0)) === ZSTD
   if (zstd && !options.zstdAllowed)
-    return refuse('UNSUPPORTED_COMPRESSION_TYPE', 'zstd needs Produce version 7 or later')
+    return refuse('UNSUPPORTED_COMPRESSION_TYPE', 'zstd requires Produce version 7 or later')
   const second = shapeOf(records, first)
   if (typeof second !== 'number') return second
-  if (second !== 0) return refuse('INVALID_RECORD', 'Produce takes one record batch for each partition, there are more')
+  if (second !== 0) return refuse('INVALID_RECORD', 'Produce accepts only one record batch for each partition')
   return { buffer: records, at: 0, end: first }
 }
 
@@ -51,10 +52,10 @@ export function startsTransactional(records: Buffer): boolean {
 function shapeOf(records: Buffer, at: number): number | Extract<ProducedRecords, { error: ErrorName }> {
   if (records.length - at < HEADER_BYTES_TO_MAGIC) return 0
   const size = batchSize(records, at)
-  if (size - LOG_OVERHEAD < LENGTH_MIN) return refuse('CORRUPT_MESSAGE', 'The record batch has an impossible length')
+  if (size - LOG_OVERHEAD < LENGTH_MIN) return refuse('CORRUPT_MESSAGE', 'The record batch has an invalid length')
   const magic = batchMagic(records, at)
   if (magic < 0 || magic > MAGIC_V2)
-    return refuse('CORRUPT_MESSAGE', `The record batch has the unknown version ${magic}`)
+    return refuse('CORRUPT_MESSAGE', `The record batch has an unknown version: ${magic}`)
   return size > records.length - at ? 0 : size
 }
 

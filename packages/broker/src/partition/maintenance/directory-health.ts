@@ -100,8 +100,8 @@ export class DirectoryHealth implements Disposable {
     const fields = { directory: directory.path, error }
     if (!directory.isOffline)
       this.#options.logger.error(
-        'A log directory takes no files: look at the disk. It is used again as soon as it works',
-        fields,
+        'Log directory is not writable and was taken offline. Check the disk; the broker retries automatically',
+        { event: 'log-directory.offline', ...fields },
       )
     directory.failed(error)
   }

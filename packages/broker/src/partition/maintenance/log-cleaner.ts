@@ -106,7 +106,10 @@ export class LogCleaner implements AsyncDisposable {
   forget(partition: Partition): void {
     if (this.#uncleanable.delete(partition)) {
       const subject = `${partition.topicName}-${partition.index}`
-      this.#options.logger.debug('An uncleanable log is gone', taskFields('uncleanable-log', subject))
+      this.#options.logger.debug('An uncleanable log was removed', {
+        event: 'cleaner.uncleanable-log-removed',
+        ...taskFields('uncleanable-log', subject),
+      })
     }
     this.#keeping.delete(partition)
     if (this.#cleaning?.partition === partition) this.#cleaning.stop.abort()
@@ -222,7 +225,13 @@ export class LogCleaner implements AsyncDisposable {
     this.recordsRead.add(stats.recordsRead)
     this.recordsKept.add(stats.recordsKept)
     const { topicName: topic, index } = partition
-    this.#options.logger.info('Compacted a log', { topic, partition: index, nextDirtyOffset, ...stats })
+    this.#options.logger.info('Compacted a log', {
+      event: 'cleaner.log-compacted',
+      topic,
+      partition: index,
+      nextDirtyOffset,
+      ...stats,
+    })
     this.#tellKept(partition, stats.deletionsKept)
     const { removedDeletions, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
     // A compacted log without a note would count as one of an earlier version, and may then lack any deletion.
@@ -253,8 +262,8 @@ export class LogCleaner implements AsyncDisposable {
     const { topicName: topic, index } = partition
     if (this.keepingDeletionsCount === 0) {
       this.#options.logger.warn(
-        'Compacted partitions keep deletions that replicas out of sync still need, and grow: bring these brokers back, or move the replicas to others',
-        { topic, partition: index, deletions, replicas },
+        'Compacted partitions are growing because they retain tombstones for out-of-sync replicas. Restart these brokers, or reassign their replicas',
+        { event: 'cleaner.tombstones-retained', topic, partition: index, deletions, replicas },
       )
     }
     this.#keeping.add(partition)
@@ -266,7 +275,8 @@ export class LogCleaner implements AsyncDisposable {
     const fields = { topic, partition: index, error }
     const code = error instanceof JobError || error instanceof DiskError ? error.code : null
     if (code !== null && PASSING_CODES.has(code)) {
-      this.#options.logger.warn('Cannot compact a log now; trying again later', {
+      this.#options.logger.warn('Cannot compact a log; retrying later', {
+        event: 'cleaner.compaction-postponed',
         ...taskFields('log-cleaner'),
         ...fields,
       })
@@ -274,8 +284,8 @@ export class LogCleaner implements AsyncDisposable {
     }
     this.#uncleanable.add(partition)
     this.#options.logger.error(
-      'Cannot compact a log, so it grows until the next start: check it with ottla log verify',
-      { ...taskFields('uncleanable-log', `${topic}-${index}`), ...fields },
+      'Cannot compact a log, so it grows until the broker restarts. Check it with ottla log verify',
+      { event: 'cleaner.log-uncleanable', ...taskFields('uncleanable-log', `${topic}-${index}`), ...fields },
     )
   }
 

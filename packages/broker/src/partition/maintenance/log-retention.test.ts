@@ -44,7 +44,7 @@ test('segments older than retention.ms are renamed at the next check, and delete
   await one.time.run(1)
   assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [3, 5])
   assert.deepEqual(segmentsOf(one), ['0.log.deleted', '1.log.deleted', '2.log.deleted', '3.log', '4.log'])
-  assert.deepEqual(deletionLines(one), [['Deleted segments that retention.ms does not keep', 3, 0, 3]])
+  assert.deepEqual(deletionLines(one), [['Deleted segments due to retention.ms', 3, 0, 3]])
   await one.time.run(DELAY_MS)
   assert.deepEqual(segmentsOf(one), ['3.log', '4.log'])
   // The rest is as old when twelve more checks have come.
@@ -70,7 +70,9 @@ test('a timestamp in the future that keeps old records is told once', async () =
   const warnings = () => one.logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields)
   await one.time.run(3 * INTERVAL_MS)
   const newestMs = NOW_MS + 3_500_000
-  assert.deepEqual(warnings(), [{ topic: 't', partition: 0, firstOffset: 0, newestMs }])
+  assert.deepEqual(warnings(), [
+    { event: 'retention.blocked-by-future-timestamp', topic: 't', partition: 0, firstOffset: 0, newestMs },
+  ])
   assert.equal(one.find('T').logStartOffset, 0)
 })
 

@@ -48,15 +48,15 @@ const ONLY_BELOW_START: RetentionRules = { deletes: false, retentionMs: -1, rete
 
 const MESSAGES: Readonly<Record<RetentionReason, string>> = {
   'start offset': 'Deleted segments below the log start offset',
-  size: 'Deleted segments that retention.bytes does not keep',
-  time: 'Deleted segments that retention.ms does not keep',
+  size: 'Deleted segments due to retention.bytes',
+  time: 'Deleted segments due to retention.ms',
 }
 
 /** The object store has these records. */
 const TIERED_MESSAGES: Readonly<Record<RetentionReason, string>> = {
   ...MESSAGES,
-  size: 'Deleted copied segments that local.retention.bytes does not keep on this broker',
-  time: 'Deleted copied segments that local.retention.ms does not keep on this broker',
+  size: 'Deleted the local copies of uploaded segments due to local.retention.bytes',
+  time: 'Deleted the local copies of uploaded segments due to local.retention.ms',
 }
 
 /** Between two warnings that this broker has no object store. */
@@ -221,8 +221,8 @@ export class LogRetention implements AsyncDisposable {
     if (first === undefined || nowMs - this.#storelessToldMs < STORELESS_INTERVAL_MS) return
     this.#storelessToldMs = nowMs
     logger.warn(
-      'This broker has no object store, but partitions of tiered topics: their records stay on its disk until retention.… is over, and older ones cannot be read here. Start it with remote.log.storage.system.enable=true, and with object.store as on the other brokers',
-      { partitions: 1 + more.length, topic: first.partition.topicName },
+      'This broker hosts partitions of tiered topics but has no object store. Their records stay on its disk until retention.ms or retention.bytes deletes them, and it cannot read older records. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers',
+      { event: 'retention.object-store-missing', partitions: 1 + more.length, topic: first.partition.topicName },
     )
   }
 
@@ -319,8 +319,8 @@ export class LogRetention implements AsyncDisposable {
     const fields = { topic: partition.topicName, partition: partition.index, firstOffset, newestMs: futureMs }
     lines.write(
       'warn',
-      'Old records are kept because a record in the oldest segment has a timestamp in the future: delete the records up to it, and limit such timestamps with message.timestamp.after.max.ms',
-      fields,
+      'Retention is blocked by a record with a future timestamp in the oldest segment. Delete the records up to it, and limit such timestamps with message.timestamp.after.max.ms',
+      { event: 'retention.blocked-by-future-timestamp', ...fields },
     )
   }
 
@@ -385,6 +385,7 @@ export class LogRetention implements AsyncDisposable {
     this.deletedBytes.add(bytes)
     const deleted = { segments: removed.length, bytes, firstOffset: removed[0]!.baseOffset }
     lines.write('info', (isTiered ? TIERED_MESSAGES : MESSAGES)[reason], {
+      event: 'retention.segments-deleted',
       topic,
       partition: index,
       ...deleted,
@@ -400,16 +401,16 @@ export class LogRetention implements AsyncDisposable {
       if (!(error instanceof Error) || !isDiskFailure(error)) throw error
       const fields = { topic: partition.topicName, partition: partition.index, error }
       this.#options.logger.warn(
-        'Cannot delete old segments of a log: the next check tries again. They take space until then',
-        { ...taskFields('log-retention'), ...fields },
+        'Cannot delete old segments of a log. They use disk space until the next retention check retries',
+        { event: 'retention.deletion-failed', ...taskFields('log-retention'), ...fields },
       )
     }
   }
 
   #failed(error: unknown): void {
     this.#options.logger.error(
-      'A retention check failed: old records stay until the next one. Please report this error',
-      { ...taskFields('log-retention'), error },
+      'A retention check failed, so old records remain until the next check. Please report this error',
+      { event: 'retention.check-failed', ...taskFields('log-retention'), error },
     )
   }
 }
@@ -496,6 +497,7 @@ class BoundedLines {
 
   end(): void {
     const untold = this.#count - LINES_PER_CHECK_MAX
-    if (untold > 0) this.#logger.info('Deleted segments of more logs', { lines: untold })
+    if (untold > 0)
+      this.#logger.info('Deleted segments of more logs', { event: 'retention.lines-suppressed', lines: untold })
   }
 }

@@ -72,7 +72,7 @@ export class LostFiles implements Disposable {
 
   #lookAt(log: Log): void {
     const path = log.isUsable ? lostFileOf(log, this.#options.disk) : null
-    if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker runs`, 'ENOENT'))
+    if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker was running`, 'ENOENT'))
   }
 }
 

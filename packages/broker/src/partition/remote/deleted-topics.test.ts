@@ -32,7 +32,7 @@ test('the objects of a topic that was deleted go at once, and those of a topic t
   assert.deepEqual(await topics(), ['kept', 'lost', 'new'])
   assert.deepEqual(
     logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields),
-    [{ topicId: 'lost' }],
+    [{ event: 'tiering.unknown-topic-found', topicId: 'lost' }],
   )
   nowMs = 3 * DAY_MS - 1
   await deleted.sweep(() => false)

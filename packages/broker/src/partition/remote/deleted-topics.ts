@@ -70,8 +70,8 @@ export class DeletedTopics {
     if (sinceMs !== undefined) return nowMs - sinceMs >= missingMsMax
     this.#missing.set(topicId, nowMs)
     this.#options.logger.warn(
-      'The object store has records of a topic that the cluster does not know: they will be deleted in three days. If the metadata were restored from a backup, restore a newer one before',
-      { topicId },
+      'The object store has records of an unknown topic; they will be deleted in three days. If the metadata was restored from a backup, restore a newer backup before then',
+      { event: 'tiering.unknown-topic-found', topicId },
     )
     return false
   }
@@ -93,6 +93,10 @@ export class DeletedTopics {
       count += page.length
     }
     this.#missing.delete(topicId)
-    logger.info('Deleted the objects of a topic that is gone', { prefix, objects: count })
+    logger.info('Deleted the objects of a deleted topic', {
+      event: 'tiering.topic-objects-deleted',
+      prefix,
+      objects: count,
+    })
   }
 }

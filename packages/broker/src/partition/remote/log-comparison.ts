@@ -46,7 +46,7 @@ export class LogComparison implements LogDoubt {
     const { topicName: topic, index: partition, log } = this.#partition
     logger.warn(
       'A new leader accepts records without having read its manifest. If its log is from a backup, newer records in the object store will be quarantined. Check the object store',
-      { topic, partition, logEndOffset: log.logEndOffset },
+      { event: 'tiering.comparison-timed-out', topic, partition, logEndOffset: log.logEndOffset },
     )
     return false
   }

@@ -56,7 +56,12 @@ export class ManifestRepair {
     if (knownStartOffset === null || last.endOffset <= knownStartOffset || (await this.#isThere(last))) return false
     this.#host.parts.logger.warn(
       'The last segment in the manifest of a partition does not exist: the manifest is rebuilt from the objects and the log. Find out what has changed the bucket',
-      { ...placeOf(this.#host.partition), firstOffset: last.startOffset, endOffset: last.endOffset },
+      {
+        event: 'manifest.last-segment-missing',
+        ...placeOf(this.#host.partition),
+        firstOffset: last.startOffset,
+        endOffset: last.endOffset,
+      },
     )
     return true
   }
@@ -96,7 +101,12 @@ export class ManifestRepair {
     this.#host.parts.probes?.reach('manifest.recovered')
     this.#host.parts.logger.warn(
       'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Find out what has changed the bucket',
-      { ...placeOf(this.#host.partition), firstOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset },
+      {
+        event: 'manifest.rebuilt',
+        ...placeOf(this.#host.partition),
+        firstOffset: chain[0]!.startOffset,
+        endOffset: chain.at(-1)!.endOffset,
+      },
     )
     return offset === endOffset ? [...segments, ...chain] : chain
   }
@@ -127,8 +137,14 @@ export class ManifestRepair {
     const key = this.#host.keyOf(await this.#manifests.quarantine(removed, leaderEpoch))
     this.#host.parts.probes?.reach('manifest.truncated')
     this.#host.parts.logger.error(
-      'The object store has other records than the leader at these offsets, as after an unclean election or a restore. They are quarantined for three days: to read them, see "Quarantine" in the manual',
-      { ...placeOf(this.#host.partition), firstOffset: removed[0]!.startOffset, endOffset: last.endOffset, key },
+      'The records in the object store differ from the leader\'s at these offsets, as after an unclean election or a restore. They are quarantined for three days: to read them, see "Quarantine" in the manual',
+      {
+        event: 'manifest.diverged',
+        ...placeOf(this.#host.partition),
+        firstOffset: removed[0]!.startOffset,
+        endOffset: last.endOffset,
+        key,
+      },
     )
   }
 }

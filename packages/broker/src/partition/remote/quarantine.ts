@@ -55,7 +55,7 @@ export class Quarantine {
     if (added.length === 0) return
     this.#parts.logger.warn(
       'Quarantined objects that the manifest of a partition does not list: they are deleted in three days. After an interrupted upload there is nothing to do. If records are missing, see "Quarantine" in the manual',
-      { topic, partition, objects: added.length, ...offsetsOf(added) },
+      { event: 'tiering.objects-quarantined', topic, partition, objects: added.length, ...offsetsOf(added) },
     )
   }
 }

@@ -1,6 +1,6 @@
 /** Logs the errors of one partition in the object store, at a limited rate, and translates them for readers. */
 
-import { taskFields } from '@ottla/base/logging'
+import { type LogFields, taskFields } from '@ottla/base/logging'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { ManifestError, type RemoteSegment } from '@ottla/storage/remote'
@@ -12,9 +12,9 @@ import { LeaseError } from './store-lease.ts'
 const LOG_INTERVAL_MS = 60_000
 
 const FULL =
-  'The object store has no room: old segments of a partition stay on the disks of the brokers. Make room there, or lower retention.ms; then copying goes on by itself'
+  "The object store is full, so old segments of a partition stay on the brokers' disks. Free space in the store, or lower retention.ms; uploads resume automatically"
 const UNUSABLE =
-  'Records of a partition in the object store cannot be used now: trying again. If this lasts, look at the store and its settings'
+  'Cannot access the records of a partition in the object store; retrying. If this persists, check the store and its settings'
 
 const GAP =
   'Records of a partition are in neither tier: consumers stop there, and nothing more is uploaded. Check "object.store", and restore the objects or the manifest. If they are lost, delete the records below endOffset'
@@ -38,7 +38,7 @@ export class RemoteErrors {
   /** Logs the gap, and returns the error for the caller. */
   gap(range: { readonly firstOffset: number; readonly endOffset: number }): RemoteLogError {
     const { firstOffset, endOffset } = range
-    this.#report('error', GAP, range)
+    this.#report('error', GAP, { event: 'tiering.gap-found', ...range })
     return new GapError(
       `The object store has no manifest of "${nameOf(this.#partition)}" that lists the offsets from ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
     )
@@ -46,7 +46,7 @@ export class RemoteErrors {
 
   /** Logs the loss, and returns the error for the caller. */
   missing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
-    this.#report('error', MISSING, { firstOffset, endOffset, key })
+    this.#report('error', MISSING, { event: 'tiering.object-missing', firstOffset, endOffset, key })
     return new RemoteLogError(
       `The object with the offsets from ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" does not exist: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
     )
@@ -69,16 +69,21 @@ export class RemoteErrors {
   log(error: Error): void {
     // The lease logs its own state.
     if (error instanceof LeaseError) return
-    this.#report('warn', hasFailed(error, 'full') ? FULL : UNUSABLE, { error })
+    if (hasFailed(error, 'full')) this.#report('warn', FULL, { event: 'object-store.full', error })
+    else this.#report('warn', UNUSABLE, { event: 'object-store.request-failed', error })
   }
 
   /** An error is not hidden by an earlier warning. */
-  #report(level: 'warn' | 'error', message: string, fields: { readonly [name: string]: unknown }): void {
+  #report(
+    level: 'warn' | 'error',
+    message: string,
+    { event, ...fields }: LogFields & { readonly event: string },
+  ): void {
     const { clock, logger, store } = this.#parts
     const nowMs = clock.monotonicMs()
     if (store.isEnding || nowMs - this.#loggedMs[level] < LOG_INTERVAL_MS) return
     this.#loggedMs[level] = nowMs
-    logger[level](message, { ...taskFields('object-store'), ...placeOf(this.#partition), ...fields })
+    logger[level](message, { event, ...taskFields('object-store'), ...placeOf(this.#partition), ...fields })
   }
 }
 

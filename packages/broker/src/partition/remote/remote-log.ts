@@ -167,7 +167,7 @@ export class RemoteLog implements RemoteRecords {
     // Without a manifest, nothing was ever copied.
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
-        `The leader of "${nameOf(this.partition)}" has not taken over the records in the object store yet`,
+        `The leader of "${nameOf(this.partition)}" has not taken over the manifest in the object store yet`,
       )
     }
     const segments = stored?.manifest.segments ?? []
@@ -228,7 +228,8 @@ export class RemoteLog implements RemoteRecords {
     if (stored !== null) this.#assertLatest(stored, leaderEpoch)
     if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
       // The epochs in a missing chapter are known nowhere else.
-      if (!hasChapters) throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a chapter is missing`)
+      if (!hasChapters)
+        throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a manifest page is missing`)
       await this.#restartAfter(listed, leaderEpoch)
     }
     const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
@@ -313,12 +314,17 @@ export class RemoteLog implements RemoteRecords {
     this.assertLeads(leaderEpoch)
     if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
       throw new RemoteLogError(
-        `Cannot restart the log of "${nameOf(this.partition)}" yet: producers wait for its records`,
+        `Cannot restart the log of "${nameOf(this.partition)}" yet: producers are waiting for acknowledgements`,
       )
     }
     parts.logger.warn(
       'The object store has newer records than the log of a partition, as after a restore or the loss of a disk: the log continues after them. Records that were not uploaded are lost',
-      { ...placeOf(partition), localEndOffset: partition.log.logEndOffset, logEndOffset: history.startOffset },
+      {
+        event: 'tiering.log-restarted',
+        ...placeOf(partition),
+        localEndOffset: partition.log.logEndOffset,
+        logEndOffset: history.startOffset,
+      },
     )
     parts.probes?.reach('remote.log-restored-from-bucket')
     await partition.beginBehind(history)
@@ -374,8 +380,7 @@ export class RemoteLog implements RemoteRecords {
   }
 
   assertLeads(leaderEpoch: number): void {
-    if (!this.leads(leaderEpoch))
-      throw new RemoteLogError(`This broker does not lead "${nameOf(this.partition)}" any more`)
+    if (!this.leads(leaderEpoch)) throw new RemoteLogError(`This broker no longer leads "${nameOf(this.partition)}"`)
   }
 
   #get(): Promise<StoredManifest | null> {

@@ -228,7 +228,7 @@ export class RemoteWriter {
       const { topicName: topic, index } = partition
       const { startOffset, endOffset, sizes } = copied
       const fields = { topic, partition: index, firstOffset: startOffset, endOffset, bytes: sizes.log }
-      parts.logger.info('Copied a segment to the object store', fields)
+      parts.logger.info('Uploaded a segment to the object store', { event: 'tiering.segment-uploaded', ...fields })
       return true
     } catch (error) {
       const cause = error instanceof ObjectSourceError ? error.cause : null
@@ -298,8 +298,13 @@ export class RemoteWriter {
       await this.#remote.update((segments) => segments)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
-      const reason = 'an earlier leader did not have them, so the object store has deleted them'
-      parts.logger.error(`Records of a partition are lost: ${reason}`, { topic, partition: index, ...fields })
+      const reason = 'an earlier leader did not have them, so they were deleted from the object store'
+      parts.logger.error(`Records of a partition are lost: ${reason}`, {
+        event: 'diskless.records-lost',
+        topic,
+        partition: index,
+        ...fields,
+      })
     }
     return left
   }
@@ -462,7 +467,11 @@ export class RemoteWriter {
       const expired = [...due].filter((name) => quarantine.hasExpired(name))
       if (expired.length === 0) continue
       const fields = { topic: partition.topicName, partition: partition.index, objects: expired.length }
-      logger.info('Deleted quarantined objects', { ...fields, ...offsetsOf(expired) })
+      logger.info('Deleted quarantined objects', {
+        event: 'tiering.quarantined-objects-deleted',
+        ...fields,
+        ...offsetsOf(expired),
+      })
     }
     this.#remote.assertLeads(leaderEpoch)
     quarantine.hold(held)
@@ -516,7 +525,7 @@ async function assertWhole(segment: Segment): Promise<void> {
   const position = await segment.scan(range, (buffer, at) => checkCrc(buffer, at))
   if (position === range.to) return
   throw new CorruptLogError(
-    `Cannot copy "${segment.file.path}": it is damaged at position ${position}. If another replica is in sync, let it lead`,
+    `Cannot upload "${segment.file.path}": it is corrupt at position ${position}. If another replica is in sync, make it the leader`,
   )
 }
 

@@ -215,15 +215,19 @@ export class StoreLease {
       this.#wasHeld = true
       this.#renewalsByOthers = 0
       if (before !== 'unknown')
-        logger.info('Acquired the lease on the object store', { ...taskFields('object-store-lease'), ...fields })
+        logger.info('Acquired the lease on the object store', {
+          event: 'object-store-lease.acquired',
+          ...taskFields('object-store-lease'),
+          ...fields,
+        })
     } else if (state === 'waiting') {
-      const message = 'Uploads and deletions wait until this broker has the lease on the object store'
-      logger.info(message, { ...fields, waitMsMax: this.#waitMs(this.#seen!) })
+      const message = 'Uploads and deletions are paused until this broker acquires the lease on the object store'
+      logger.info(message, { event: 'object-store-lease.awaited', ...fields, waitMsMax: this.#waitMs(this.#seen!) })
     } else {
       probes?.reach('remote.lease-in-use')
       logger.error(
         `${IN_USE}: this broker uploads and deletes nothing, and rejects records of diskless topics. If this cluster is a copy, give it a copy of the bucket. If it is to replace the other cluster, stop that one, and restart this one`,
-        { ...taskFields('object-store-lease'), ...fields },
+        { event: 'object-store-lease.in-use', ...taskFields('object-store-lease'), ...fields },
       )
     }
   }

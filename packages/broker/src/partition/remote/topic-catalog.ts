@@ -83,7 +83,7 @@ export class TopicCatalog {
       if (store.isEnding) return
       logger.warn(
         'Cannot write the names and settings of tiered topics to the object store, so disaster recovery would use outdated ones. Check the object store; the controller retries automatically',
-        { ...taskFields('object-store'), error },
+        { event: 'tiering.descriptor-write-failed', ...taskFields('object-store'), error },
       )
     }
   }

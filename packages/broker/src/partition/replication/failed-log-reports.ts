@@ -113,8 +113,8 @@ export class FailedLogReports implements Disposable {
       .catch((error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }))
     if (outcome instanceof ProtocolError) {
       logger.warn(
-        'Cannot report failed logs to the controller: trying again. Until then no other replica leads their partitions',
-        { count: logs.length, error: outcome },
+        'Cannot report failed logs to the controller; retrying. Their partitions cannot fail over until this succeeds',
+        { event: 'log.failure-report-failed', count: logs.length, error: outcome },
       )
       return
     }

@@ -63,10 +63,10 @@ export class DeletedDirectories {
   async #closeLogs(gone: readonly GoneDirectory[]): Promise<void> {
     for (const { status, ...outcome } of await Promise.allSettled(gone.map(({ log }) => log?.abandon()))) {
       if (status === 'rejected')
-        this.#options.logger.error(
-          'Cannot close the log of a deleted partition: its files are removed all the same',
-          outcome,
-        )
+        this.#options.logger.error('Cannot close the log of a deleted partition; removing its files anyway', {
+          event: 'log.close-failed',
+          ...outcome,
+        })
     }
   }
 
@@ -103,8 +103,8 @@ export class DeletedDirectories {
     const names = Array.from(left.keys(), pathOf)
     if (error !== undefined)
       this.#options.logger.error(
-        'Cannot remove directories of deleted partitions: trying again. They take space until then',
-        { ...taskFields('file-deletion'), names, error },
+        'Cannot remove directories of deleted partitions; retrying. They use disk space until then',
+        { event: 'partition-directory.removal-failed', ...taskFields('file-deletion'), names, error },
       )
     return new Set(left.keys())
   }

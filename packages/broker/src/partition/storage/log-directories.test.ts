@@ -64,7 +64,7 @@ test('meta.properties is written once, in Kafka’s form, and checked at each st
   assert.equal(disk.readFile(META).toString(), text, 'it keeps its id')
   assert.throws(() => directory.identify(owner({ clusterId: 'another' })), {
     name: 'LogDirectoryError',
-    message: /it belongs to cluster cluster-of-the-first-22, this broker to another/,
+    message: /it belongs to cluster cluster-of-the-first-22, but this broker belongs to another/,
   })
   assert.throws(() => directory.identify(owner({ nodeId: 8 })), {
     name: 'LogDirectoryError',
@@ -79,7 +79,7 @@ test('the owner of a directory can be checked before meta.properties is written,
   assert.equal(disk.exists(META), false)
   directory.identify(OWNER)
   directory.checkOwner(OWNER)
-  assert.throws(() => directory.checkOwner(owner({ clusterId: '' })), /the metadata store to none yet/)
+  assert.throws(() => directory.checkOwner(owner({ clusterId: '' })), /the metadata store has no cluster yet/)
 })
 
 test('the broker.id of an older Kafka’s directory counts as its node id', () => {

@@ -194,7 +194,7 @@ export class LogDirectory {
 
   async #probe(): Promise<void> {
     if (this.isEmptied) {
-      throw new DiskError(`The files in "${this.path}" were removed while the broker runs`, 'ENOENT')
+      throw new DiskError(`The files in "${this.path}" were removed while the broker was running`, 'ENOENT')
     }
     const file = this.#disk.open(`${this.path}/${PROBE}`, { create: true })
     try {
@@ -226,7 +226,7 @@ export class LogDirectory {
     if (!hasFiles && this.#reservation === RESERVATION && !this.wasCleanlyStopped) {
       options.logger.warn(
         'The journal of the log directory is missing. If it was removed after a power failure, partitions without other replicas may have lost records',
-        { directory: this.path },
+        { event: 'journal.missing', directory: this.path },
       )
     }
     if (!hasFiles) await unlessRejected(this.#reserve(false))
@@ -390,7 +390,7 @@ function refuseSeveral(disk: Disk, path: string): void {
   if (!isOfSeveral(disk, path)) return
   throw new LogDirectoryError(
     `Cannot use the data directory "${resolve(path)}" for one broker: it holds the data of several brokers. ` +
-      'Start them together with --brokers, or give this one a directory of its own with --data.',
+      'Start them together with --brokers, or give this broker its own directory with --data.',
   )
 }
 
@@ -402,7 +402,7 @@ export function refuseOneAlone(disk: Disk, path: string): void {
   if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isOfSeveral(disk, path)) return
   throw new LogDirectoryError(
     `Cannot use the data directory "${resolve(path)}" for several brokers: it holds the data of one broker. ` +
-      'Start that one without --brokers, or give these a directory of their own with --data.',
+      'Start that broker without --brokers, or give these brokers their own directory with --data.',
   )
 }
 
@@ -440,7 +440,7 @@ export function lockOrExplain(disk: Disk, path: string): DirectoryLock {
     if (!(error instanceof DiskError) || error.code !== 'ELOCKED') throw error
     const message =
       `Cannot use the data directory "${resolve(path)}": another broker is running on it. ` +
-      'Stop that one first, or give this one a directory of its own with --data.'
+      'Stop that broker first, or give this broker its own directory with --data.'
     throw new LogDirectoryError(message, { cause: error })
   }
 }
@@ -452,15 +452,18 @@ function checkOwner(
 ): void {
   const clusterId = entries.get('cluster.id')
   if (clusterId !== undefined && clusterId !== owner.clusterId) {
-    const other = owner.clusterId === '' ? 'the metadata store to none yet' : `this broker to ${owner.clusterId}`
+    const other =
+      owner.clusterId === ''
+        ? 'but the metadata store has no cluster yet'
+        : `but this broker belongs to ${owner.clusterId}`
     throw new LogDirectoryError(
       `Cannot use the data directory "${resolve(path)}": it belongs to cluster ${clusterId}, ${other}. ` +
-        'A broker cannot take its data along into another cluster: start with an empty directory, and copy its topics',
+        'A broker cannot move its data to another cluster: start it with an empty directory, and copy the topics',
     )
   }
   if (nodeId !== undefined && nodeId !== String(owner.nodeId)) {
     throw new LogDirectoryError(
-      `Cannot use the data directory "${resolve(path)}": it belongs to node ${nodeId}; set node.id=${nodeId} or use another`,
+      `Cannot use the data directory "${resolve(path)}": it belongs to node ${nodeId}; set node.id=${nodeId} or use another directory`,
     )
   }
 }

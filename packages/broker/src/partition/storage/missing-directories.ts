@@ -48,8 +48,13 @@ export class MissingDirectories {
     this.#isStarted = true
     if (this.#waiting.size === 0) return
     this.#options.logger.error(
-      'Partitions are offline, because their only records may be in a log directory that is missing: mount it, and start the broker again. If it is lost for good, let them begin empty with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"',
-      { missing: [...this.#paths.values()], count: this.#waiting.size, partitions: this.#names() },
+      'Partitions are offline because their only records may be in a missing log directory. Mount it, and restart the broker. If it is permanently lost, restart the partitions empty with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"',
+      {
+        event: 'partition.awaiting-log-directory',
+        missing: [...this.#paths.values()],
+        count: this.#waiting.size,
+        partitions: this.#names(),
+      },
     )
   }
 
@@ -63,8 +68,8 @@ export class MissingDirectories {
     }
     this.#waiting.delete(key)
     this.#options.logger.error(
-      'A partition begins empty, as its topic has unclean.leader.election.enable: its only records may be in a log directory that is missing',
-      { name, missing: [...this.#paths.values()] },
+      'A partition restarts empty because its topic has unclean.leader.election.enable. Its only records may be in a missing log directory',
+      { event: 'partition.restarted-empty', name, missing: [...this.#paths.values()] },
     )
     return false
   }

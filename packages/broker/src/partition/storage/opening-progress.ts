@@ -44,7 +44,7 @@ export class OpeningProgress implements Disposable {
     const { timers, logger, total } = this.#options
     const gigabytes = (this.#checkedBytes / GIGABYTE).toFixed(1)
     const counts = `${this.#opened.toLocaleString('en')} of ${total.toLocaleString('en')} logs`
-    logger.info(`Recovered ${counts}, ${gigabytes} GB checked`)
+    logger.info(`Recovered ${counts}, ${gigabytes} GB checked`, { event: 'log.recovery-progressed' })
     this.#timer = timers.after(INTERVAL_MS, this.#tell)
   };
 

@@ -37,11 +37,11 @@ import { unlessFailing, unlessRejected } from './unless-failing.ts'
 /** Why a directory is renamed. Each time its records are kept. */
 const STRAY_REASONS = {
   unknown:
-    'Renamed a partition directory that belongs to no topic: its records are kept. Remove it when nobody needs them',
+    'Renamed a partition directory that belongs to no topic. Its records are preserved; remove it when they are no longer needed',
   moved:
-    'Renamed the directory of a partition whose replicas are on other brokers now: its records are kept. Remove it when the partition has a leader, and nobody misses records',
+    'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   older:
-    'Renamed the older one of two directories of a partition: its records are kept. Remove it when the partition has a leader, and nobody misses records',
+    'Renamed the older of two directories of a partition. Its records are preserved; remove it once the partition has a leader and no records are missing',
 } as const
 
 /** The longest name that a file system allows, with its suffix. */
@@ -255,10 +255,10 @@ export class PartitionDirectories {
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
       const fields = { directory: directory.path, name, error }
-      this.#options.logger.error(
-        'Cannot rename a partition directory that this broker does not use: it stays, and takes space',
-        fields,
-      )
+      this.#options.logger.error('Cannot rename a stray partition directory; it remains and uses disk space', {
+        event: 'partition-directory.rename-failed',
+        ...fields,
+      })
     }
   }
 
@@ -318,10 +318,10 @@ export class PartitionDirectories {
 
   #tellLost(name: string, mayStartEmpty: boolean): void {
     const paths = this.#options.directories.map(({ path }) => `"${path}/${name}"`).join(' or ')
-    if (!mayStartEmpty) throw new DiskError(`The partition's files are gone: there is no ${paths}`, 'ENOENT')
+    if (!mayStartEmpty) throw new DiskError(`The partition's files are missing: there is no ${paths}`, 'ENOENT')
     this.#options.logger.error(
-      'The files of a partition are gone, and it continues empty: without other replicas its records are lost. Find out what has removed the files',
-      { missing: paths },
+      'The files of a partition are missing, so it continues with an empty log. Its records are lost unless it has other replicas. Find out what removed the files',
+      { event: 'partition-directory.missing', missing: paths },
     )
   }
 
@@ -335,7 +335,10 @@ export class PartitionDirectories {
       return readPartitionMetadata(disk, path)
     } catch (error) {
       if (!(error instanceof PartitionMetadataError)) throw error
-      logger.error('A partition’s topic id cannot be read: it is written again, and there is nothing to do', { error })
+      logger.error('Cannot read the topic id of a partition; rewriting it. No action is needed', {
+        event: 'partition-directory.topic-id-unreadable',
+        error,
+      })
       disk.rename(`${path}/${PARTITION_METADATA_NAME}`, `${path}/${PARTITION_METADATA_NAME}${DAMAGED_SUFFIX}`)
       return null
     }
@@ -357,6 +360,7 @@ export class PartitionDirectories {
     disk.rename(`${directory.path}/${name}`, `${directory.path}/${stray}`)
     this.#namesIn(directory).delete(name)
     logger.warn(STRAY_REASONS[reason], {
+      event: 'partition-directory.renamed-stray',
       partition: name,
       renamedTo: `${directory.path}/${stray}`,
     })
@@ -384,7 +388,10 @@ function newest(directories: readonly LogDirectory[], name: string): LogDirector
   const [first, ...others] = complete.length > 0 ? complete : latest
   if (others.length === 0) return first
   const paths = [first!, ...others].map(({ path }) => `"${path}/${name}"`).join(' and ')
-  throw new DiskError(`There are ${paths}, and it is not known which one is newer: move the others away`, 'EEXIST')
+  throw new DiskError(
+    `Cannot determine which of ${paths} is the newest: move the outdated directories out of the log directories`,
+    'EEXIST',
+  )
 }
 
 /** Whether the checkpoints tell of records of the partition. */

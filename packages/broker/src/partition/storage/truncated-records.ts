@@ -113,7 +113,7 @@ export class TruncatedRecords {
   #requireSpace(bytes: number): void {
     const usableBytes = unlessFailing(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
     if (usableBytes >= bytes + FREE_BYTES_MIN) return
-    throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, too few for ${bytes} more`, 'ENOSPC')
+    throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, not enough for ${bytes} more`, 'ENOSPC')
   }
 
   /**
